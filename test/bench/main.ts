@@ -18,6 +18,7 @@ import { kafkaCommitsBench } from './kafka-commits-bench.ts';
 import { kafkaCostBench } from './kafka-cost-bench.ts';
 import { kafkaJobsBench } from './kafka-jobs-bench.ts';
 import { keysBench } from './keys-bench.ts';
+import { liveTablesBench } from './live-tables-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
 import { memoryBench } from './memory-bench.ts';
@@ -64,6 +65,7 @@ const BENCHES = {
   streams: streamsBench,
   'one-pipeline': onePipelineBench,
   hold: holdBench,
+  'live-tables': liveTablesBench,
   'operator-state': operatorStateBench,
   subscribers: subscribersBench,
   selections: selectionsBench,

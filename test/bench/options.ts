@@ -34,7 +34,14 @@ export interface BenchOptions {
 
 export class UsageError extends Error {}
 
-const REPEATS: Readonly<Record<string, number>> = { start: 15, testing: 100, kafka: 2, keys: 2, 'long-requests': 9 };
+const REPEATS: Readonly<Record<string, number>> = {
+  start: 15,
+  testing: 100,
+  kafka: 2,
+  keys: 2,
+  'live-tables': 2,
+  'long-requests': 9,
+};
 const REPEATS_OF_OTHERS = 3;
 /** A JVM compiles for about 20 seconds, and reaches half of its speed until then. */
 const WARMUP_SECONDS: Readonly<Record<string, number>> = { zookeeper: 20, kafka: 20, tracing: 6 };
@@ -69,6 +76,7 @@ export const HELP = `npm run bench -- <name> [options]
               the processor time and the bytes of each of 1, 2 and 4 restarted processes on Apache Kafka (--only window or 'new key').
               --baseline measures that checkout instead
   tenants     reading a backlog of 100,000 into the index (--only read), and 1,000,000 waiting jobs or tasks (--only memory)
+  live-tables examples/analytics: an import and its disk (--only import), ten hits per second (live); the slots of mapAsync (calls)
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
               Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).

@@ -1,10 +1,15 @@
-/** `npm run screenshots`: takes the pictures for the docs, with the configuration of `npm start`, examples/shop, a workflow and a definition. */
+/** `npm run screenshots`: takes the pictures for the docs. `ONLY=live-table` takes those of one scene. */
 
 import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { start } from '../../runtime/app/index.ts';
+import { ANALYTICS } from '../programs/analytics-hits.ts';
+import { eventually } from '../support/eventually.ts';
 import { failAdasMail, makeShop } from '../support/installed-shop.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { Looking } from './looking.ts';
 import { callsBetween, usage } from './metered-calls.ts';
 import { type Course, orderRuns, placeOrders } from './order-runs.ts';
@@ -31,7 +36,7 @@ const DAY_MS = 86_400_000;
 const viewport = { width: 1360, height: 900 };
 
 async function save(page: Page, name: string): Promise<void> {
-  await page.screenshot({ path: `${FOLDER}/${name}.png` });
+  await page.screenshot({ path: `${FOLDER}/${name}.png`, animations: 'disabled' });
   console.log(`wrote ${FOLDER}/${name}.png`);
   await page.context().close();
 }
@@ -78,7 +83,7 @@ async function saveStream(): Promise<void> {
       if (second === 2) await runtime.publish('calls', callsBetween(nowMs - 900_000, nowMs - 899_700));
       await pause(1000);
     }
-    const page = await looking.at(`${served}#/pipelines?name=usage`, { viewport });
+    const page = await looking.at(`${served}#/pipelines?name=usage`, { viewport: { ...viewport, height: 1260 } });
     await page.getByRole('table', { name: 'Event time' }).waitFor();
     await page.waitForLoadState('networkidle');
     await save(page, 'stream');
@@ -87,36 +92,66 @@ async function saveStream(): Promise<void> {
   }
 }
 
-let address = '';
-const runtime = await start({
-  flags: { clientPort: 0, kafkaPort: 0, inMemory: true, ui: { port: 0 } },
-  log: () => undefined,
-  onReady: ({ page }) => {
-    address = page ?? '';
-  },
-});
-const charted = pause(1000 * SECONDS);
-const shop = makeShop();
+async function saveLiveTable(): Promise<void> {
+  const { path: cwd, remove } = makeTemporaryDirectory('analytics');
+  const demo = new ThreadkeeperProcess(['--simulate'], { cwd, main: join(ANALYTICS, 'main.mjs'), env: { PORT: '0' } });
+  try {
+    await eventually(() => /time is advanced/.test(demo.stdout + demo.stderr), { withinMs: 300_000 });
+    const [url = ''] = /http\S+/.exec(demo.stdout) ?? [];
+    const page = await looking.at(`${url}/admin/#/pipelines?name=site`, { viewport: { ...viewport, height: 858 } });
+    await page.getByText(/\d per second/).waitFor();
+    await page.locator('.kept canvas').last().waitFor();
+    await save(page, 'live-table');
+    const dashboard = await looking.at(url, { viewport });
+    await dashboard.getByText('United States').waitFor();
+    await save(dashboard, 'analytics');
+  } finally {
+    await demo.kill9();
+    remove();
+  }
+}
+
+async function saveKey(): Promise<void> {
+  const shop = makeShop();
+  try {
+    await shop.install();
+    const running = await shop.open(3 * DAY_MS);
+    await failAdasMail(running);
+    const ada = await looking.at(`${running.page}#/key?key=ada`, { viewport });
+    await ada.getByText('Redrive').waitFor();
+    await save(ada, 'key');
+  } finally {
+    await shop.remove();
+  }
+}
+
+async function saveDemo(): Promise<void> {
+  let address = '';
+  const runtime = await start({
+    flags: { clientPort: 0, kafkaPort: 0, inMemory: true, ui: { port: 0 } },
+    log: () => undefined,
+    onReady: ({ page }) => {
+      address = page ?? '';
+    },
+  });
+  try {
+    await pause(1000 * SECONDS);
+    for (const [name, view] of Object.entries(PICTURES)) {
+      const page = await looking.at(`${address}#/${view}`, { viewport });
+      await page.getByRole('table').first().waitFor();
+      await page.waitForLoadState('networkidle');
+      await save(page, name);
+    }
+  } finally {
+    await runtime.close();
+  }
+}
+
+const SCENES = { runs: saveRuns, stream: saveStream, 'live-table': saveLiveTable, key: saveKey, demo: saveDemo };
 const looking = await Looking.begin();
 try {
   mkdirSync(FOLDER, { recursive: true });
-  await saveRuns();
-  await saveStream();
-  await shop.install();
-  const running = await shop.open(3 * DAY_MS);
-  await failAdasMail(running);
-  const ada = await looking.at(`${running.page}#/key?key=ada`, { viewport });
-  await ada.getByText('Redrive').waitFor();
-  await save(ada, 'key');
-  await charted;
-  for (const [name, view] of Object.entries(PICTURES)) {
-    const page = await looking.at(`${address}#/${view}`, { viewport });
-    await page.getByRole('table').first().waitFor();
-    await page.waitForLoadState('networkidle');
-    await save(page, name);
-  }
+  for (const [name, saveScene] of Object.entries(SCENES)) if (name.includes(process.env.ONLY ?? '')) await saveScene();
 } finally {
-  await shop.remove();
   await looking.end();
-  await runtime.close();
 }

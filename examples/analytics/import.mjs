@@ -1,0 +1,31 @@
+/** Imports access logs, whether or not the server runs. */
+
+import { parseArgs } from 'node:util';
+import { readAccessLog } from './access-log.mjs';
+import { app } from './app.mjs';
+import { HITS_MAX, importHits } from './hits.mjs';
+
+function refuse(message) {
+  console.error(message);
+  process.exit(1);
+}
+
+const { values, positionals } = parseArgs({ allowPositionals: true, options: { 'skip-bad': { type: 'boolean' } } });
+const [site, ...files] = positionals;
+if (files.length === 0) refuse('usage: node import.mjs SITE FILE... [--skip-bad]');
+
+let events = [];
+for (const file of files) {
+  const log = await readAccessLog(site, file).catch((error) => refuse(`${file}: ${error.message}`));
+  const { others, problems } = log;
+  for (const problem of problems.slice(0, 5)) console.error(problem);
+  console.log(`${file}: ${log.events.length} page views, ${others} other requests, ${problems.length} bad lines`);
+  if (problems.length > 0 && !values['skip-bad']) refuse('nothing was imported: fix those lines, or add --skip-bad');
+  events = events.concat(log.events);
+  if (events.length > HITS_MAX) refuse(`nothing was imported: import up to ${HITS_MAX} page views at a time`);
+}
+if (events.length === 0) refuse('nothing was imported: there are no page views');
+
+const { isReprocessed } = await importHits(app, events);
+console.log(isReprocessed ? 'imported, and computed all tables again' : 'imported');
+await app.stop();

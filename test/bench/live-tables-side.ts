@@ -1,0 +1,78 @@
+/** One measurement of live-tables-bench.ts, in its folder. It prints its figure. */
+
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
+import { defineApp } from 'threadkeeper';
+import { definePipeline } from 'threadkeeper/streams';
+import { accessLogOf, countryOf, importExample, seededHits } from '../programs/analytics-hits.ts';
+
+const CONCURRENCY = 16;
+const CALL_MS = 10;
+
+async function microsOf(work: () => Promise<unknown>): Promise<number> {
+  const before = process.cpuUsage();
+  await work();
+  const { user, system } = process.cpuUsage(before);
+  return user + system;
+}
+
+/** The country service responds from memory, because its cost is not ours. */
+async function startExample() {
+  process.env.COUNTRY_URL = 'http://127.0.0.1';
+  const respond = async (url: string) => ({ ok: true, text: async () => countryOf(url) ?? 'US' });
+  Object.assign(globalThis, { fetch: respond });
+  const { app } = await importExample('app.mjs');
+  await app.start();
+  return app;
+}
+
+/** Processor time for each hit, from the file to the tables. */
+async function importLog(count: number): Promise<number> {
+  writeFileSync('access.log', accessLogOf(seededHits(count)));
+  const [{ readAccessLog }, { importHits }] = await Promise.all(['access-log.mjs', 'hits.mjs'].map(importExample));
+  const app = await startExample();
+  const micros = await microsOf(async () => importHits(app, (await readAccessLog('shop', 'access.log')).events));
+  await app.stop();
+  return micros / count;
+}
+
+/** The percentage of a core, while the parent sends hits. */
+async function serve(seconds: number): Promise<number> {
+  await startExample();
+  const server = createServer((await importExample('web.mjs')).respond).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  process.send?.((server.address() as AddressInfo).port);
+  await once(process, 'message');
+  const micros = await microsOf(() => pause(1000 * seconds));
+  return micros / seconds / 10_000;
+}
+
+/** The percentage of the calls per second that the slots allow. */
+async function call(count: number): Promise<number> {
+  const calls = definePipeline('calls', (from) =>
+    from('numbers')
+      .mapAsync(() => pause(CALL_MS, 1), { concurrency: CONCURRENCY })
+      .scan((sum, one) => sum + one, 0)
+      .keep(),
+  );
+  const app = defineApp({ handlers: [calls], config: {} });
+  await app.pause('calls');
+  for (let at = 0; at < count; at += 100)
+    await app.publish('numbers', Array(100).fill({ type: 'n', partitionkey: 'a', data: 1 }));
+  const startMs = performance.now();
+  await app.resume('calls');
+  await app.catchUp('calls');
+  const tookMs = performance.now() - startMs;
+  const made = (await app.stateOf(calls, 'a')) ?? 0;
+  await app.stop();
+  return (100 * made * CALL_MS) / CONCURRENCY / tookMs;
+}
+
+const SIDES = { import: importLog, live: serve, calls: call };
+export type Side = keyof typeof SIDES;
+
+const [side, size] = process.argv.slice(2);
+process.stdout.write(`${await SIDES[side as Side](Number(size))}\n`, () => process.exit());
