@@ -32,15 +32,15 @@ const timeOf = (cell = '') => new Date(`${cell.includes(' ') ? cell.replace(' ',
 async function loadDefinition(code: string) {
   const project = makePageProject({ text: '', files: new Map([['example.mjs', code]]) });
   const example = await import(pathToFileURL(join(project.path, 'example.mjs')).href).finally(() => project.remove());
-  return { handlers: [example.default] };
+  return { handlers: Object.values(example) };
 }
 
 /** The clock follows the rows, as it would live. */
 async function playTable(config: object, table: string): Promise<void> {
   const [header = [], , ...rows] = table.trim().split('\n').map(cellsOf);
-  const [output = ''] = spansOf(header.at(-1));
+  const firstOutput = header.findIndex((cell) => cell.startsWith('→'));
   const isShown = rows.some((row) => valuesOf(row.at(-1)).length > 0);
-  assert.ok(isShown, 'a table with the input and the output follows the example');
+  assert.ok(isShown && firstOutput > 0, 'a table with the input and the output follows the example');
 
   const clock = new VirtualClock(timeOf(rows[0]?.[0]).getTime());
   const topology = await testTopology({ ...config, clock });
@@ -50,10 +50,15 @@ async function playTable(config: object, table: string): Promise<void> {
       await topology.advance(Math.max(0, time.getTime() - clock.now()));
       const type = row[header.indexOf('type')] ?? 'example';
       const event = { type, time: time.toISOString(), ...(key && { partitionkey: key }) };
-      for (const [at, [topic]] of header.slice(0, -1).map(spansOf).entries())
+      for (const [at, [topic]] of header.slice(0, firstOutput).map(spansOf).entries())
         for (const data of valuesOf(row[at])) await topology.publish(topic ?? '', { ...event, data });
-      const written = topology.events(output).map(({ event }) => event.data);
-      assert.equal(written, valuesOf(row.at(-1)), `at ${row[0]}`);
+      for (let at = firstOutput; at < header.length; at += 1) {
+        const [output = '', field = ''] = spansOf(header[at]);
+        const found = output.includes('/')
+          ? [propertiesOf(await topology.stateOf(output, key ?? ''))[field]]
+          : topology.events(output).map(({ event }) => event.data);
+        assert.equal(found, valuesOf(row[at]), `at ${row[0]}`);
+      }
       topology.forget();
     }
     assert.equal(topology.deadLetters(), []);
