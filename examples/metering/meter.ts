@@ -9,6 +9,7 @@ const DAY = 24 * HOUR;
 const lateMs = DAY;
 /** Longer than any month takes calls. What is older can no longer count, so its id and its price may go. */
 const MEMORY_MS = 35 * DAY;
+const historyMs = 400 * DAY;
 
 const METERS = {
   calls: { by: 'count' },
@@ -26,10 +27,10 @@ export const meter = definePipeline('meter', (from) => {
   found.filter(({ right: plan }) => plan === null).to('unpriced');
   const priced = found.flatMap(({ left: call, right: plan }) => (plan === null ? [] : [{ ...call, plan }]));
 
-  priced
+  const hours = priced
     .window({ tumbling: { sizeMs: HOUR } }, { name: 'hours', lateMs })
     .aggregate(METERS)
-    .to('hours');
+    .keep({ name: 'hourly', historyMs });
 
   const months = priced
     .window({ months: { timezone: (call) => call.plan.timezone } }, { name: 'months', lateMs, early: true })
@@ -43,5 +44,5 @@ export const meter = definePipeline('meter', (from) => {
     .filter((month) => month.units > month.quota)
     .dedupe({ name: 'alerted', by: (month) => month.start, withinMs: MEMORY_MS })
     .to('alerts');
-  return months.keep();
+  return [hours, months.keep({ historyMs })];
 });

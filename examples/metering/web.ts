@@ -29,6 +29,10 @@ export function routesOf(app: App) {
       );
       return c.body(null, 202);
     })
+    .get('/customers/:customer/hours', async (c) =>
+      c.json(await app.historyOf(meter.kept('hourly'), c.req.param('customer'), { reverse: true, limit: 31 * 24 })),
+    )
+    .get('/customers/:customer/months', async (c) => c.json(await app.historyOf(meter, c.req.param('customer'))))
     .get('/months', (c) =>
       streamSSE(c, (stream) =>
         app

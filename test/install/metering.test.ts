@@ -62,6 +62,18 @@ async function resultsIn(topic: string): Promise<readonly Result[]> {
   return lines.split('\n').flatMap((line) => (line === '' ? [] : JSON.parse(line).event.data));
 }
 
+async function ofBoth(read: (customer: string) => Promise<unknown>): Promise<readonly Result[]> {
+  return [await read('acme'), await read('globex')].flat() as Result[];
+}
+
+const listed = (what: string) => ofBoth(async (name) => await (await fetch(`${url}/customers/${name}/${what}`)).json());
+const keptDays = () =>
+  ofBoth(async (name) =>
+    JSON.parse(await events('state', 'meter/daily', name, '--history', '--json')).map(
+      ({ value }: { value: Result }) => value,
+    ),
+  );
+
 const idOf = ({ key, start }: Result) => `${key} ${start}`;
 
 /** Each window's revisions come once and in order, and the last is that of a plain computation. */
@@ -91,28 +103,28 @@ t('it is exact through a kill, a deploy that adds a step, and a fix with a repro
   // The clients are not sure what has arrived.
   await report(CALLS.slice(50, 120));
   const [, step] = /^```ts\n(.+)$/m.exec(readFileSync(join(project, 'README.md'), 'utf8')) ?? [];
-  await deploy('return months', `${step}\n  return months`);
+  await deploy('return [', `${step}\n  return [`);
   await report(CALLS.slice(110));
   await closeWindows();
 
   const billed = CALLS.filter(({ status }) => status < 500);
-  const [hours, invoices] = [await resultsIn('hours'), await resultsIn('invoices')];
+  const [hours, invoices] = [await listed('hours'), await resultsIn('invoices')];
   assertExact(hours, metersOf(billed, PERIODS.hours));
   assertExact(invoices, metersOf(billed, PERIODS.months));
   assert.ok(hours.some(({ revision }) => revision === 1));
   const over = [...metersOf(billed, PERIODS.months)].flatMap(([id, { units }]) => (units > QUOTA ? id : []));
   assert.ok(over.length > 0 && over.length < 4);
   assert.equal((await resultsIn('alerts')).map(idOf).sort(), over.sort());
-  const days = await resultsIn('days');
-  assert.ok(days.length > 0);
+  assert.ok((await keptDays()).length > 0);
 
   await deploy('call.status < 500', 'call.status < 400');
   await events('reprocess', 'meter', '--yes');
   await closeWindows();
   const served = CALLS.filter(({ status }) => status < 400);
-  assertExact((await resultsIn('hours')).slice(hours.length), metersOf(served, PERIODS.hours));
+  assertExact(await listed('months'), metersOf(served, PERIODS.months));
+  assertExact(await listed('hours'), metersOf(served, PERIODS.hours));
   assertExact((await resultsIn('invoices')).slice(invoices.length), metersOf(served, PERIODS.months));
-  assertExact((await resultsIn('days')).slice(days.length), metersOf(served, PERIODS.days));
+  assertExact(await keptDays(), metersOf(served, PERIODS.days));
 });
 
 t("its page shows the simulator's customers, and follows a call and a late one", async () => {

@@ -78,6 +78,7 @@ const NEW_IN_0_1_1 = [
 ];
 
 const NEW_IN_0_1_2 = [
+  'install/metering',
   'programs/reload-modules',
   'programs/streams',
   'scenario/advance-time',
@@ -111,6 +112,7 @@ export const COMPUTED_INPUTS: Readonly<Record<string, RegExp>> = {
   'programs/plugin-template.test.ts': /^examples\/threadkeeper-plugin-template\//,
   'programs/deploy-app.test.ts': /^examples\/deploy\/app\//,
   'install/jobs.test.ts': /^examples\/jobs\//,
+  'install/metering.test.ts': /^examples\/metering\//,
   'install/order-workflow.test.ts': /^examples\/order-workflow\//,
   'install/service.test.ts': /^examples\/service\//,
   'install/shop.test.ts': /^examples\/shop\//,
