@@ -29,9 +29,26 @@ const LIFE = fileURLToPath(new URL('./sql-life.js', import.meta.url));
 
 type World = ReturnType<typeof sqlWorld>;
 
-async function assertExpected(world: World, resultsIn: (topic: string) => Promise<readonly unknown[]>, seed: number) {
+type Reader = Pick<Runtime, 'states' | 'historyOf'>;
+
+async function historiesIn(reader: Reader, table: string): Promise<readonly unknown[]> {
+  const results: unknown[] = [];
+  for await (const { key } of reader.states(table)) results.push(...(await reader.historyOf(table, key)));
+  return results;
+}
+
+async function assertExpected(
+  world: World,
+  reader: Reader,
+  resultsIn: (topic: string) => Promise<readonly unknown[]>,
+  seed: number,
+) {
   for (const [name, expected] of world.expected()) {
-    const found = comparable(name, await resultsIn(outputOf(name)));
+    const { history } = SQL_CASES[name] ?? {};
+    const found = comparable(
+      name,
+      await (history ? historiesIn(reader, `${name}/${history}`) : resultsIn(outputOf(name))),
+    );
     const missing = expected.filter((one) => !found.includes(one)).slice(0, 3);
     const extra = found.filter((one) => !expected.includes(one)).slice(0, 3);
     assert.ok(expected.length > 2, `${name} has results`);
@@ -59,7 +76,12 @@ for (const [at, { title, partitions, isOrdered, isBacklog }] of SITUATIONS.entri
         if (isBacklog) for (const name of NAMES) await topology.resume(name);
         for (const name of NAMES) await topology.advanceTime(name, END_MS);
         assert.equal(topology.deadLetters(), []);
-        await assertExpected(world, async (topic) => topology.events(topic).map(({ event }) => event.data), seed);
+        await assertExpected(
+          world,
+          topology,
+          async (topic) => topology.events(topic).map(({ event }) => event.data),
+          seed,
+        );
       } finally {
         await topology.close();
       }
@@ -115,7 +137,7 @@ t('through two kills and a growth, with most of the state on disk', async () => 
         await catchUp(runtime);
         await Promise.all(NAMES.map((name) => runtime.advanceTime(name, END_MS)));
         assert.equal(await runtime.deadLetters(), []);
-        await assertExpected(world, (topic) => resultsIn(runtime, topic), seed);
+        await assertExpected(world, runtime, (topic) => resultsIn(runtime, topic), seed);
       });
     } finally {
       remove();

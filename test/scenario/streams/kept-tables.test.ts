@@ -312,7 +312,7 @@ t('events state shows a table, a key in all tables, and a history', async () => 
   assert.match((await state('site/tens a --history --from soon')).stderr, /from: expected a date/);
 });
 
-t('on Kafka, each worker and a process without the definition read tables and histories', async () => {
+t('on Kafka, each worker, a web process and one without the definition read tables and histories', async () => {
   const [kafkaPort = 0] = await findFreePorts(1);
   const ensemble = { inMemory: true, clientPort: 0, replicas: 1, kafkaPort };
   const server = await start({ config: { ensemble }, log() {} });
@@ -325,7 +325,7 @@ t('on Kafka, each worker and a process without the definition read tables and hi
   const web = await open({ config });
   await web.publish(numbers, THREE_WINDOWS);
   await workers[0].catchUp('site');
-  for (const app of [...workers, web]) {
+  for (const app of [...workers, web, await open({ handlers: [site], config, pipelines: false })]) {
     assert.equal([await app.historyOf(tens, 'a'), await app.historyOf(tens, 'b')], [[3, 10, 20], [7]]);
     assert.equal(await statesIn(app, totals), { a: 33, b: 7 });
   }

@@ -490,4 +490,39 @@ t(
   },
 );
 
+t(
+  'with by, a value that waits in lookup belongs to its own key, through a restart, an erase and a reprocess',
+  async () => {
+    const priced = definePipeline('tables', (from) =>
+      from(topicOf<string>('sales'), { outOfOrderMs: 60_000 })
+        .lookup(from('prices'), { by: (product) => product })
+        .map(({ right }) => right ?? 'no price')
+        .keep(),
+    );
+    const restart = async () => {
+      await app?.stop();
+      app = defineApp({ handlers: [priced], cwd: `${directory.path}/lookup`, config: {}, log() {} });
+      return app;
+    };
+    const before = await restart();
+    await before.publish('prices', [at(0, 'tea', 4), at(0, 'cups', 9)]);
+    await before.publish('sales', [at(1, 'ada', 'tea'), at(1, 'bob', 'tea'), at(1, 'eve', 'cups')]);
+    await before.catchUp('tables');
+    assert.equal(
+      [await heldFor(before, 'ada'), await heldFor(before, 'tea')],
+      [['lookup: waiting value'], ['lookup: row']],
+    );
+
+    const after = await restart();
+    const prices = async () => {
+      await after.advanceTime('tables', timeAt(2));
+      return await Promise.all(['ada', 'bob', 'eve'].map((key) => after.stateOf(priced, key)));
+    };
+    for (const key of ['ada', 'cups']) await after.erase(key);
+    assert.equal(await prices(), [undefined, 4, 'no price']);
+    await after.reprocess('tables', { from: 'start' });
+    assert.equal(await prices(), [undefined, 4, 'no price']);
+  },
+);
+
 t.run();

@@ -34,11 +34,13 @@ interface Inputs {
 }
 
 interface SqlCase {
-  build(inputs: Inputs): Stream<object>;
+  build(inputs: Inputs): Stream<object, unknown>;
   /** Selects a JSON object for each result, as `result`. */
   readonly sql: string;
   /** Only each key's last result is compared, because the others depend on the order of arrival. An empty group has no row. */
   readonly isTable?: boolean;
+  /** Its results are the histories of all sites in this table. */
+  readonly history?: string;
 }
 
 const SPAN_MS = 40_000;
@@ -164,6 +166,19 @@ export const SQL_CASES: Readonly<Record<string, SqlCase>> = {
     sql: `SELECT json_object('key', site, 'n', n,
             'seats', (SELECT seats FROM changes WHERE user = h.user AND at <= h.at ORDER BY at DESC LIMIT 1)) AS result
           FROM hits h`,
+  },
+  history: {
+    history: 'visits',
+    build: ({ hits }) =>
+      hits()
+        .window({ session: { gapMs: 900 } }, { early: true })
+        .aggregate({ count: { by: 'count' } })
+        .map(({ key, start, count }) => ({ key, start: Date.parse(start), count }))
+        .keep({ name: 'visits', historyMs: END_MS - 10_000 }),
+    sql: `WITH marked AS (SELECT *, iif(at - lag(at) OVER (PARTITION BY site ORDER BY n) < 900, 0, at) AS began FROM hits),
+            placed AS (SELECT *, max(began) OVER (PARTITION BY site ORDER BY n) AS start FROM marked)
+          SELECT json_object('key', site, 'start', start, 'count', count(*)) AS result
+          FROM placed GROUP BY site, start HAVING max(at) + 900 > 10000`,
   },
   sessions: {
     build: ({ hits }) =>
