@@ -8,6 +8,7 @@
 import { murmur2, murmur2OfText } from '../../kit/murmur2.ts';
 import { carriedBy, isBuilt, placeOf, unpack } from './carried-record.ts';
 import type { CloudEvent } from './envelope.ts';
+import { isForwarded } from './forwarded-record.ts';
 import { keyText } from './kafka-binding.ts';
 
 /** Returns the key's partition, from 0 to `partitions - 1`, as Kafka's default partitioner does. */
@@ -50,7 +51,8 @@ export class Partitioner {
     const { partitionkey = null } = event;
     // A key that is not text is in base 64, whose length is a multiple of four.
     const key = partitionkey !== null && partitionkey.length % 4 === 0 ? unpack(carried).key : null;
-    const isKept = key !== null && keyText(key) === partitionkey;
+    // A definition may also write that key's changed values, which have it as text. Both need the same partition.
+    const isKept = key !== null && keyText(key) === partitionkey && !isForwarded(event);
     return isKept ? (murmur2(key) & 0x7fffffff) % this.partitions : this.partitionOf(partitionkey);
   }
 

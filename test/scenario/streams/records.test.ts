@@ -262,4 +262,21 @@ t(
   },
 );
 
+t('a key of bytes has one partition, whether its record is forwarded or written anew', async () => {
+  const both = definePipeline('both', (from) => from('raw').to('mixed').map(String).to('mixed'));
+  const counts = definePipeline('counts', (from) =>
+    from('mixed')
+      .scan((count) => count + 1, 0)
+      .keep(),
+  );
+  await deploy([both, counts], { topics: { mixed: { partitions: 8 } } });
+  const keys = [1, 2, 3, 4].map((byte) => Buffer.from([255, byte]));
+  await app.publish(
+    'raw',
+    keys.map((key) => plainRecord({ key, value: '1' })),
+  );
+  for (const { name } of [both, counts]) await app.catchUp(name);
+  for (const key of keys) assert.is(await app.stateOf(counts, key.toString('base64')), 2);
+});
+
 t.run();
