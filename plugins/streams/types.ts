@@ -143,11 +143,12 @@ export type AggregateRule<Value> = {
   | { readonly by: 'percentile'; readonly of: Numeric<Value>; readonly p: number }
   | { readonly by: 'distinct' | 'first' | 'last'; readonly of: Of<Value, unknown> }
   | { readonly by: 'collect'; readonly of: Of<Value, unknown>; readonly max?: number }
-  | TopRule<Value>
 );
 
 interface TopRule<Value> {
   readonly by: 'top';
+  /** The rule takes only the values that this function accepts. Default: all. */
+  readonly where?: Of<Value, boolean>;
   readonly of: Of<Value, unknown>;
   /** What a value adds to its total. It may not be negative. Default 1. */
   readonly weight?: Numeric<Value>;
@@ -193,7 +194,7 @@ type Aggregated<Rule, Part = Returns<Rule, 'of'>> = Rule extends { readonly by: 
 /** A stream that is divided into windows. Say what each window computes. */
 export interface WindowedStream<Value, Kept = never> {
   /** Computes one field of the result for each rule. */
-  aggregate<Rules extends Readonly<Record<string, AggregateRule<Value>>>>(
+  aggregate<Rules extends Readonly<Record<string, AggregateRule<Value> | TopRule<Value>>>>(
     rules: Rules & { readonly [_ in keyof WindowResult]?: never },
   ): Stream<Flat<WindowResult & { -readonly [Name in keyof Rules]: Aggregated<Rules[Name]> }>, Kept>;
   /**
@@ -382,17 +383,20 @@ export interface Stream<Value, Kept = never> {
     topic: Topic & Accepts<Topic, NoInfer<Tombstones> extends true ? Exclude<Value, null> : Value>,
     options?: ToOptions<Value, Tombstones>,
   ): Stream<Value, Kept>;
-  /** Keeps each key's value with the latest time, for `stateOf`, `states`, `stateOf$` and `states$`. `null` deletes it. Returns this stream. */
-  keep(
-    options?: KeepOptions & { readonly name?: undefined },
-  ): Stream<Value, NonNullable<Value> | Extract<Kept, NamedTable>>;
-  /** Keeps them in a table with this name, which the definition's `kept` returns. A definition may have any number of those. */
+  /** Keeps each key's latest value in a table with this name, which the definition's `kept` returns. A definition may have any number of those. */
   keep<const Options extends KeepOptions & { readonly name: string }>(
     options: Options & { readonly [_ in Exclude<keyof Options, keyof KeepOptions>]: never },
   ): Stream<
     Value,
     Kept | NamedTable<Options['name'], NonNullable<Value>, 'historyMs' extends keyof Options ? true : false>
   >;
+  /** A `keep` without a name, after one with a name. */
+  keep<Earlier>(
+    this: Other<unknown, Earlier> & IfNamed<Earlier, unknown, never>,
+    options?: Omit<KeepOptions, 'name'>,
+  ): Stream<Value, NonNullable<Value> | Extract<Earlier, NamedTable>>;
+  /** Keeps each key's value with the latest time, for `stateOf`, `states`, `stateOf$` and `states$`. `null` deletes it. Returns this stream. */
+  keep(options?: Omit<KeepOptions, 'name'>): Stream<Value, NonNullable<Value>>;
 }
 
 /** The options of `keep`. */
@@ -430,11 +434,17 @@ export interface Tables<Table extends NamedTable> {
   ): [Table] extends [never] ? KeptTable : TableNamed<Table, Name>;
 }
 
+type IfNamed<Kept, Then, Else> = unknown extends Kept
+  ? Else
+  : [Extract<Kept, NamedTable>] extends [never]
+    ? Else
+    : Then;
+
 type OrUnknown<Kept> = [Kept] extends [never] ? unknown : Kept;
 
-/** A definition, with the types of what it keeps. */
+/** A definition, with the types of what it keeps. It has `kept` if its function returns a stream with a named table. */
 export type DefinedPipeline<Kept> = PipelineDefinition<OrUnknown<Exclude<Kept, NamedTable>>> &
-  Tables<Extract<Kept, NamedTable>>;
+  IfNamed<Kept, Tables<Extract<Kept, NamedTable>>, unknown>;
 
 /** What `definePipeline` returns. Pass it to `defineApp` in `handlers`, and to `stateOf` or `states$` to read what it keeps. */
 export interface PipelineDefinition<Kept = unknown> extends Plugin {

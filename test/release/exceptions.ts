@@ -40,21 +40,33 @@ const WITH_SHARED_INDEX = [
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
 export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction | IntendedDelay)[]>> = {
   '0.1.2': [
-    ...['Stream.groupBy: a new required member', 'Stream.tap: a new required member'].map(
+    ...[
+      'Stream.groupBy: a new required member',
+      'Stream.mapAsync: a new required member',
+      'Stream.tap: a new required member',
+    ].map(
       (what): Exception => ({ what, reason: 'a new step: only `definePipeline` makes streams, and it takes no fake' }),
     ),
     ...[
-      'PipelineDefinition.~kept: a wider output',
+      // The comparison takes the overload for a named table. The last overload is the one of 0.1.2.
+      ...['().~hasHistory', '().~name', '().~value', '(options).name'].map(
+        (part) => `Stream.keep${part}: a new required member`,
+      ),
+      'Stream.keep(options): a narrower input',
+      'Stream.keep(): a narrower input',
       'Stream.keep(): a wider output',
       'WindowedStream.aggregate().key: a wider output',
       'WindowedStream.aggregate(rules).by: a narrower input',
-      'WindowedStream.aggregate(rules).of(): a narrower input',
     ].map(
       (what): Exception => ({
         what,
         reason: 'a new step: only named tables, `top` and `where` get other types. stream-types.ts checks the rest',
       }),
     ),
+    {
+      what: 'Stream.map(change)(): a narrower input',
+      reason: "a reworded message: the compiler's error for a promise names `mapAsync`",
+    },
     ...WITH_SHARED_INDEX.map(
       (title): Exception => ({
         what: `programs/reload of modules: ${title}`,

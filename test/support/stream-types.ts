@@ -104,8 +104,12 @@ const [byName, claimed] = [await app.historyOf('site/hours', 'a'), await app.his
 same<[typeof byName, typeof claimed], [unknown[], number[]]>(true);
 const unnamed = await app.historyOf(definePipeline('a', () => counted.map(({ n }) => n).keep({ historyMs: 1 })), 'a');
 same<typeof unnamed, number[]>(true);
-const untyped = await app.historyOf(definePipeline('a', () => { counted.keep({ name: 'b', historyMs: 1 }); }).kept('b'), 'a');
-same<typeof untyped, unknown[]>(true);
+const handlers = [usage];
+handlers.push({ name: 'other', apply() {} });
+const keeping = <Value, Kept>(values: Stream<Value, Kept>): Stream<Value, NonNullable<Value>> => values.keep();
+const lasting: Parameters<typeof calls.keep>[0] = { ttlMs: 1 };
+keeping(calls).keep(lasting);
+same<import('threadkeeper/streams').AggregateRule<Call>['by'], 'count' | 'sum' | 'mean' | 'min' | 'max' | 'percentile' | 'distinct' | 'first' | 'last' | 'collect'>(true);
 defineConfig({ pipelines: [site, usage, './other.ts', { name: 'usage', handling: { onPoison: 'skip' } }] });
 `;
 

@@ -6,8 +6,10 @@ import type {
   DedupeOptions,
   FromOptions,
   JoinOptions,
+  KeepOptions,
   LookupOptions,
   Processor,
+  ReversibleRule,
   Stream,
   WindowedStream,
   WindowKind,
@@ -34,7 +36,7 @@ type OptionsOf<Method extends keyof Stream<0>, At extends number> = Each<
   Keys<Parameters<Extract<Stream<0>[Method], (...args: never) => unknown>>[At]>
 >;
 type Layout<Kind extends string> = Each<keyof Extract<WindowKind<0>, Record<Kind, object>>[Kind]>;
-type Rule = AggregateRule<0>;
+type Rule = AggregateRule<0> | Extract<ReversibleRule<0>, { by: 'top' }>;
 type Rules = { [One in Rule as One['by']]: Each<Exclude<keyof One, 'by'>> | false };
 
 const KINDS = {
@@ -86,7 +88,7 @@ const PUBLIC = {
   combineLatest: { name: true, ttlMs: true } satisfies OptionsOf<'combineLatest', 1>,
   process: { name: true, state: true, handle: true, onTimer: true } satisfies Each<keyof Processor<0, 0, 0, 0>>,
   to: { type: true, id: false, tombstones: false } satisfies OptionsOf<'to', 1>,
-  keep: { ttlMs: true, name: false, historyMs: false } satisfies OptionsOf<'keep', 0>,
+  keep: { ttlMs: true, name: false, historyMs: false } satisfies Each<keyof KeepOptions>,
 } satisfies Record<'from' | Exclude<keyof Stream<0>, '~types'> | keyof WindowedStream<0>, unknown>;
 
 /** Such as `window.days.count` and `join.unmatched.left`. */
