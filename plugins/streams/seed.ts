@@ -60,15 +60,24 @@ function deepCopyOf(value: unknown, copies = new Map<object, object>()): unknown
   if (!isData(value)) return copyOf(value);
   const known = copies.get(value) ?? (isShared(value) ? value : undefined);
   if (known !== undefined) return known;
-  const copy: object = Object.setPrototypeOf(Array.isArray(value) ? [] : {}, Object.getPrototypeOf(value));
+  if (!isPlain(value) || (Object.isFrozen(value) && !Array.isArray(value))) return exactCopyOf(value, copies);
+  const copy = (Array.isArray(value) ? value.slice() : { ...value }) as Record<string | number, unknown>;
   copies.set(value, copy);
-  if (Array.isArray(value) && isPlain(value))
-    for (const item of value) (copy as unknown[]).push(deepCopyOf(item, copies));
-  else
-    for (const [name, member] of membersOf(value)) {
-      const content = 'value' in member && { value: deepCopyOf(member.value, copies), writable: true };
-      Object.defineProperty(copy, name, { ...member, ...content, configurable: true });
-    }
+  for (const name of Array.isArray(value) ? value.keys() : Object.keys(value))
+    if (typeof copy[name] === 'object') copy[name] = deepCopyOf(copy[name], copies);
+  return copy;
+}
+
+/** With getters and hidden members. It is many times slower than a spread, so the plain objects inside don't take it. */
+function exactCopyOf(value: object, copies: Map<object, object>): object {
+  const prototype = Object.getPrototypeOf(value);
+  const copy: object = Array.isArray(value) ? Object.setPrototypeOf([], prototype) : Object.create(prototype);
+  copies.set(value, copy);
+  for (const [name, member] of membersOf(value)) {
+    if ('value' in member) Object.assign(member, { value: deepCopyOf(member.value, copies), writable: true });
+    member.configurable = true;
+    Object.defineProperty(copy, name, member);
+  }
   return copy;
 }
 
@@ -87,16 +96,26 @@ function membersOf(object: object): readonly (readonly [string | symbol, Propert
 
 /** A member that JSON ignores may also hold a `Map`, a `Date` and the like. */
 function isData(value: unknown): value is object {
-  if (typeof value !== 'object') return false;
-  return Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]';
+  if (typeof value !== 'object' || value === null) return false;
+  return isPlain(value) || Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]';
 }
 
 function isPlain(object: object): boolean {
-  return [Object.prototype, Array.prototype].includes(Object.getPrototypeOf(object));
+  const prototype = Object.getPrototypeOf(object);
+  return prototype === Object.prototype || prototype === Array.prototype;
 }
 
 function isShared(object: object): boolean {
-  return hasPrivateMembers(object) || (Object.isFrozen(object) && [...objectsIn(object)].every(Object.isFrozen));
+  return (!isPlain(object) && hasPrivateMembers(object)) || isFrozenThroughout(object);
+}
+
+/** A large constant would otherwise be searched for each copy. */
+const constants = new WeakSet<object>();
+
+function isFrozenThroughout(object: object): boolean {
+  if (!Object.isFrozen(object)) return false;
+  if (!constants.has(object) && [...objectsIn(object)].every(Object.isFrozen)) constants.add(object);
+  return constants.has(object);
 }
 
 /** By prototype. */
