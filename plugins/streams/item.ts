@@ -179,6 +179,11 @@ export class ItemContext implements ValueContext {
     return this.#shown;
   }
 
+  /** As in a plain object, this changes only the context. */
+  set event(value: CloudEvent) {
+    Object.defineProperty(this, 'event', { value, writable: true, enumerable: true, configurable: true });
+  }
+
   /** Makes `event` an own member, so that a spread of the context has it too. That costs more than most steps. */
   expose(): void {
     Object.defineProperty(this, 'event', OWN_EVENT);
@@ -189,7 +194,9 @@ export class ItemContext implements ValueContext {
     const [item, built, shown] = [this.#item, this.#built, this.#shown];
     if (built === null || shown === null || hasSameAttributes(built, shown)) return;
     const record = item.isOriginal ? carriedBy(item.cause) : undefined;
-    const cause = record === undefined ? shown : carry({ ...shown, data: item.cause.data }, record);
+    // A generator may change it again for its next value.
+    this.#built = { ...shown };
+    const cause = record === undefined ? this.#built : carry({ ...shown, data: item.cause.data }, record);
     const changed = itemOf(cause, shown.data ?? null, item.timeMs);
     Object.assign(item, changed, changed.timeMs === item.timeMs && { rankMs: item.rankMs });
   }

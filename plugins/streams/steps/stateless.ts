@@ -1,7 +1,7 @@
 /** The steps without state, between `from` and `to`. */
 
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { contextOf, fromSide, type Item, keepsRecord, withKey, withValue } from '../item.ts';
+import { contextOf, fromSide, type Item, ItemContext, keepsRecord, withKey, withValue } from '../item.ts';
 import {
   NOTHING,
   type Output,
@@ -54,17 +54,24 @@ export const flatMap = {
   keepsType: true,
   plan(given: unknown) {
     const expand = userFunction(given, 'its argument');
-    return stateless((item) => numbered(item, expand(item.value, contextOf(item)), 'what its function returns'));
+    return stateless((item) => {
+      const context = new ItemContext(item);
+      return numbered(item, expand(item.value, context), 'what its function returns', context);
+    });
   },
 } satisfies StepKind;
 
-/** The outputs for several values from one item. Each is a copy, because the values may share objects. */
-export function numbered(item: Item, values: unknown, what: string): readonly Output[] {
+/**
+ * The outputs for several values from one item. Each is a copy, because the values may share objects.
+ * @param context  of a function that may be a generator, and so still runs
+ */
+export function numbered(item: Item, values: unknown, what: string, context?: ItemContext): readonly Output[] {
   if (typeof values !== 'object' || values === null || !(Symbol.iterator in values))
     throw new TypeError(`expected a list as ${what}, found ${values === null ? null : typeof values}`);
   const outputs: Output[] = [];
   for (const value of values as Iterable<unknown>) {
     if (outputs.length >= EXPANDED_MAX) throw new RangeError(`more than ${EXPANDED_MAX} values from one`);
+    context?.settle();
     const id = `${item.id}#${outputs.length + 1}`;
     outputs.push({ type: 'next', item: { ...withValue(item, copyOf(synchronous(value))), id } });
   }

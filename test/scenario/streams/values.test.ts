@@ -157,4 +157,24 @@ t('a rule with where takes only the values that it accepts, and calls no other f
   ]);
 });
 
+t('a generator may change the event before each value, and a function may assign to its context', async () => {
+  const typed = definePipeline('typed', (from) =>
+    from(numbers)
+      .flatMap(function* (value, { event }) {
+        for (const type of ['debit', 'credit', event.type]) {
+          Object.assign(event, { type });
+          yield value;
+        }
+      })
+      .map((_, context) => Object.assign(context, { event: { id: 'own' } }).event.id)
+      .to('out'),
+  );
+  await run(typed);
+  await topology.publish(numbers, at(0, 'a', 1));
+  assert.equal(
+    eventsIn('out').map(({ type, data }) => `${type} ${data}`),
+    ['debit own', 'credit own', 'value own'],
+  );
+});
+
 t.run();
