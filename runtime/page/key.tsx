@@ -67,7 +67,9 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   const present = newest.answer.filter(({ cursor }) => cursor === undefined);
   const past = chosen.answer.filter(({ cursor }) => cursor !== undefined);
   const last = newest.answer.findLast(({ cursor }) => cursor !== undefined);
-  const seen = new Set(newest.answer.map((entry) => entry.pipeline));
+  const seen = new Set(
+    newest.answer.map(({ pipeline }) => (names.includes(pipeline) ? pipeline : pipeline.replace(/\.handler$/, ''))),
+  );
   const own = parts.filter(
     (part) => seen.has(part.pipeline) || part.isStored || part.letters.length + part.held.rows.length > 0,
   );

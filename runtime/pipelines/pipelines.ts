@@ -38,6 +38,7 @@ import type { AttemptInfo } from '../../core/hooks/attempts.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
 import { noticesMember } from '../../core/kit/findings/notice.ts';
+import { eraseWithKeepNames } from '../compat/pipelines/keep-erase.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { observeLater } from '../kit/observe-later.ts';
@@ -439,7 +440,7 @@ export class Pipelines {
 
   /** See `Runtime.erase`. Erases and reloads run one after the other. */
   erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
-    return this.maintenance.erase(keys, options);
+    return eraseWithKeepNames(this, keys, options, (rest) => this.maintenance.erase(keys, rest));
   }
 
   /** @internal Logs and returns what stays although the pipeline's group has gone back. */

@@ -49,6 +49,7 @@ import { loadConfig } from '../app/config/load.ts';
 import { findingsOf } from '../app/services/health/findings.ts';
 import { jsonWarnings, storesJson } from '../app/services/taps/json-warnings.ts';
 import { definitionsAmong, readHandler, withHandlers } from '../app/start/define-app/app-config.ts';
+import { recordCopies } from '../compat/pipelines/recorded-copies.ts';
 import type { Seams } from '../events/shared/seams.ts';
 import { parentsOf } from '../events/shared/znodes.ts';
 import { consume } from '../events/topics/consume/consume.ts';
@@ -182,13 +183,14 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       seams,
       onPublished: (topic, events) => {
         warnOfJson(topic, events);
-        record.take(topic, events, clock.elapsedMs() - startMs);
+        if (!pipelines?.isUnstored(topic)) record.take(topic, events, clock.elapsedMs() - startMs);
       },
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
       aroundCall: (pipeline, signal, call) => calls.track(`pipeline ${pipeline}`, signal, call),
       apps: apps.all,
       beforeStart(opened) {
         topology = new TestTopology({ ...parts, apps, pipelines: opened, config: config.config });
+        return recordCopies(opened, (topic, event) => record.take(topic, [event], clock.elapsedMs() - startMs));
       },
     });
     apps.all.start();
@@ -432,6 +434,7 @@ export class TestTopology extends CoordinatedOperations {
     const topic = topicName(ref);
     const { pipelines, record } = this.#parts;
     if (!pipelines.hasTopic(topic)) throw new RangeError(`no pipeline uses topic ${topic}`);
+    if (pipelines.isUnstored(topic)) pipelines.services.topics.named(topic).feed.flush();
     // Publishers that use the definition have validated this data.
     return record.eventsOf(topic) as readonly SeenEvent<EventInitOf<Topic>['data']>[];
   }

@@ -8,6 +8,7 @@
  *     w<partition>/<id>          a delayed event, and x<JSON key><partition>/<id> to find it by key
  *     n<name>                    <partition> <expiresMs> <text>
  *     E<key>                     how many entries and tasks it has stored, so that a key with nothing else is listed too
+ *     d<key>                     it has the note of a deletion by `keep`, which an export lists
  *     L, A, C                    labels: see label-index.ts
  *     J, Y, B, O                 tasks: see task-index.ts
  *     P                          open runs: see phase-index.ts
@@ -169,6 +170,11 @@ export class KeyStore {
   keyNames(range: KeyRange): string[] {
     this.#noteCounts.flush();
     return firstKeys([...namesIn(this.#store, 'k', range), ...namesIn(this.#store, 'E', range)], range);
+  }
+
+  /** Keys that `keep` remembers as deleted. */
+  deletedKeys(range: KeyRange): string[] {
+    return namesIn(this.#store, 'd', range);
   }
 
   /** Without labels, it selects all keys. */
@@ -486,6 +492,7 @@ export class KeyStore {
       this.#store.set(`n${name}`, value);
     }
     this.#countsOf(partition);
+    if (name.startsWith('d/')) this.#store.set(`d${keyInNoteName(name)}`, text === null ? null : '');
     if (text === null) return;
     if (expiresMs === NEVER) this.#countLasting(note, 1);
     else this.#addExpiry(partition, expiresMs, name);

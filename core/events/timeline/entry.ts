@@ -50,7 +50,7 @@ export interface TimelineEvent {
 
 /** What happened to a key in one pipeline, or is happening now. */
 export interface TimelineEntry {
-  /** For a value of a `keep` with a name, it is that of the table, such as `site/days`. */
+  /** For a value of `keep`, it is the table, such as `site/days`, or `site.handler` for the one without a name. */
   readonly pipeline: string;
   readonly key: string;
   /** When its result was committed, or when the present was read, in milliseconds since 1970. */
@@ -152,7 +152,7 @@ export function entryText(ended: Ended): string {
   const more = { partition, offset, timer, task, redriveOf };
   const isCut = typeof record === 'string' && record.length > ENTRY_RECORD_MAX;
   const details: { -readonly [Name in keyof Details]: Details[Name] } = isCut ? cutRecord(record) : {};
-  if (ended.table) details.table = ended.table;
+  if (ended.table !== undefined) details.table = ended.table;
   if (error !== undefined) details.error = shortened(error);
   if (discarded !== undefined) {
     const { operator, cause, detail } = discarded;
@@ -166,16 +166,23 @@ export function entryText(ended: Ended): string {
   return record === undefined || isCut ? head : `${head.slice(0, -1)},${record}]`;
 }
 
-export function parseEntry(pipeline: string, { name, text }: { name: string; text: string }): TimelineEntry {
+/** @param keepName  what stands for the pipeline's `keep` without a name */
+export function parseEntry(
+  pipeline: string,
+  { name, text }: { name: string; text: string },
+  keepName = pipeline,
+): TimelineEntry {
   const row: [number, EndedOutcome, number, EventRow, Details, unknown?] = JSON.parse(text);
-  const [atMs, outcome, attempts, [topic, id, type, more], { table = '', ...details }, record] = row;
+  const [atMs, outcome, attempts, [topic, id, type, more], { table, ...details }, record] = row;
   const {
     state = null,
     timers,
     labels,
   } = parseKeyRecord(record === undefined || record === null ? null : JSON.stringify(record));
+  // An entry of release 0.1.2 has no table, and names the handler's topic.
+  const isOfKeep = table === '' || topic === keepName;
   return {
-    pipeline: tableNameOf(pipeline, table),
+    pipeline: isOfKeep ? keepName : tableNameOf(pipeline, table ?? ''),
     key: keyInName(name),
     atMs,
     event: { topic, id, type, ...more },

@@ -8,10 +8,12 @@
 import { definitionOfKeep, hasKeep } from '../../../core/compat/keep-names.ts';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
+import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import type { PipelineStatus } from '../../pipelines/base/pipeline-status.ts';
 import { DeadLetters } from '../../pipelines/event-path/dead-letters/dead-letters.ts';
+import type { TimelineOptions } from '../../pipelines/operations/keys/timelines.ts';
 import type { PipelineServices } from '../../pipelines/running/lifecycle/make-pipeline.ts';
 import { Pipeline } from '../../pipelines/running/lifecycle/pipeline.ts';
 
@@ -86,6 +88,21 @@ export class KeepHandlers {
     const state = this.#running.services.pauses.has(topic) ? 'paused' : unpaused;
     const handled = steps.reduce((sum, step) => sum + (step.kind === 'keep' ? step.out : 0), 0);
     return { ...own, topic, state, keys, storeBytes, handled, partOf: name };
+  }
+
+  /** For this name, it selects the kept values from what `read` finds of the definition. */
+  async timeline(options: TimelineOptions, read: (page: TimelineOptions) => Promise<readonly TimelineEntry[]>) {
+    const { pipeline = '', limit = 100 } = options;
+    const own = this.configOf(pipeline)?.name;
+    if (own === undefined) return await read(options);
+    const found: TimelineEntry[] = [];
+    let { before } = options;
+    do {
+      const page = await read({ limit, before });
+      found.unshift(...page.filter((entry) => entry.pipeline === own));
+      before = page[0]?.cursor;
+    } while (before !== undefined && found.length < limit);
+    return found.slice(-limit);
   }
 
   /** Which of the definition's dead letters are this pipeline's. Undefined for any other pipeline. */

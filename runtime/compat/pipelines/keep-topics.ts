@@ -1,10 +1,12 @@
 /**
  * Up to release 0.1.2, each value of a definition's `keep` passed the topic `<name>.handler`. That topic is now a copy, which is written
- * only if a pipeline, a stored group or a subscriber reads it. A znode tells later starts and other processes of such a reader.
+ * only if a pipeline, a stored group, a subscriber or a hook reads it. A znode tells later starts and other processes of such a reader.
  */
 
 import { keepTopicsOf } from '../../../core/compat/keep-names.ts';
+import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import type { Operator, OperatorOutput } from '../../../core/hooks/operator.ts';
+import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { WatchZnode } from '../../../core/hooks/tree-access.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
@@ -13,10 +15,12 @@ import type { CheckedConfig, CheckedPipeline, CheckedTopic } from '../../pipelin
 import { HandlerWatches } from '../../pipelines/base/handler/watches.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 import { keepTopicOf } from './keep-topic-settings.ts';
+import { TRACING } from './merged-topic.ts';
 
 interface Services {
   readonly pipelines: () => readonly CheckedPipeline[];
   readonly topics: Topics;
+  readonly hooks: HookTable;
   readonly znodes: Znodes;
   readonly watch: WatchZnode | null;
   readonly sharing: object | null;
@@ -48,6 +52,7 @@ export class KeepTopics {
       if (name === undefined || this.#known.has(name)) continue;
       this.#known.add(name);
       await this.#followMark(name, pipeline);
+      await this.#feedHooks(name, pipeline);
     }
     for (const name of keepTopicsOf(pipelines.map(({ config }) => config)))
       if (topics.some((one) => one.name === name)) this.names.add(name);
@@ -88,13 +93,32 @@ export class KeepTopics {
     };
   }
 
+  /** For a reader of what this process writes, so no other needs to know. */
+  async write(name: string, pipeline: CheckedPipeline): Promise<void> {
+    await this.#open(keepTopicOf(name, pipeline));
+    this.names.add(name);
+  }
+
+  /** These hooks have got each value as an event of that handler. Both now get it after its commit. */
+  async #feedHooks(topic: string, pipeline: CheckedPipeline): Promise<void> {
+    const { hooks, topics, seams } = this.#services();
+    const tap = [...hooks.handling.taps, ...hooks.handled.taps].find(({ name }) => name !== TRACING);
+    if (tap === undefined) return;
+    await this.write(topic, pipeline);
+    const info = { pipeline: handlerPipelineOf(pipeline.config.name), topic };
+    topics.named(topic).listeners.add((events) => {
+      hooks.handling.call(events, info);
+      hooks.handled.call(events, info);
+    });
+    seams.log.info(`topic ${topic} gets a copy of each kept value, because plugin ${tap.name} observes handled events`);
+  }
+
   async #followMark(name: string, pipeline: CheckedPipeline): Promise<void> {
     const { znodes, watch, sharing, seams, closing } = this.#services();
     const isMarked = (data: Uint8Array | undefined): boolean => jsonIn(data ?? null) === true;
     const read = () => retry(() => znodes.read(readMarkPath(name)), { time: seams, signal: closing });
     if (isMarked((await read())?.data)) {
-      await this.#open(keepTopicOf(name, pipeline));
-      this.names.add(name);
+      await this.write(name, pipeline);
       // It may wait for a broker. If it fails, the next start asks again.
       this.#unmarkUnlessRead(name).catch(() => {});
     } else if (sharing !== null && watch !== null) {

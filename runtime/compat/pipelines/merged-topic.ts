@@ -29,8 +29,8 @@ import type { MergedEvent } from '../../pipelines/running/feeders/merge-run.ts';
 import type { Reading } from '../../pipelines/running/inputs/input-reader.ts';
 import type { FoundPosition } from '../../pipelines/running/inputs/stored-position.ts';
 
-/** Its tap of `generated` only traces. */
-const TRACING = 'opentelemetry';
+/** Its taps only trace. */
+export const TRACING = 'opentelemetry';
 
 /** The stored topic, whether or not it exists. */
 export interface StoredCopy {

@@ -8,6 +8,7 @@
  * processes agree on it even while the topic grows.
  */
 
+import { importedEntries } from '../../../core/compat/kept-deletions.ts';
 import { type EntryChanges, parseEntryChanges } from '../../../core/events/entries/entries.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
@@ -244,7 +245,12 @@ export class KeptRecords implements CommitPart {
         if (one.text !== null || (one.type === 'note' && draft.noteOf(one.name) !== null)) draft.add(one);
       return [];
     }
-    const { text, deletedMs, reply } = effectOf(change, drafted.text, () => {
+    const imported = change.type === 'set' ? importedEntries(change.change) : undefined;
+    const {
+      text,
+      deletedMs = imported?.deletedMs,
+      reply,
+    } = effectOf(change, drafted.text, () => {
       const deletion = draft.noteOf(deletionNameOf(key));
       return deletion && Number(deletion.text);
     });
@@ -252,9 +258,11 @@ export class KeptRecords implements CommitPart {
     const record = text === drafted.text ? undefined : text;
     if (record !== undefined) draft.add({ type: 'key', partition, key, text: record });
     if (record !== undefined) drafted.text = record;
-    if (deletedMs !== undefined)
+    const deletion = deletedMs === null ? draft.noteOf(deletionNameOf(key)) : null;
+    if (deletion !== null) draft.add({ ...deletion, type: 'note', text: null });
+    if (typeof deletedMs === 'number')
       draft.add(deletionNote({ partition, key }, { rankMs: deletedMs, expiresMs: draft.nowMs + DELETION_MS }));
-    const entries = change.type === 'set' ? parseEntryChanges(change.change.entries, () => {}, Infinity) : undefined;
+    const entries = imported && parseEntryChanges(imported.entries, () => {}, Infinity);
     if (entries !== undefined) for (const one of this.#entryRecords(drafted, entries)) draft.add(one);
     const { event, type } = change;
     const outcome = type === 'set' ? 'set' : 'handled';

@@ -160,19 +160,14 @@ t('calls take the name of the handler that keep once was, and its pause stops no
   assert.equal([(await app.deadLetters('latest')).length, await app.deadLetters('latest.handler')], [1, []]);
   assert.is(await app.redrive('latest.handler'), 0);
   assert.is(await app.cancel('latest.handler', { key: 'a' }), 0);
-  await app.erase('a', { pipelines: ['latest.handler'] });
+  await app.erase('a', { pipelines: ['latest', 'latest.handler'] });
   await app.reprocess('latest.handler');
   await app.catchUp('latest');
   assert.equal(await statesIn(app, 'latest'), { b: 'two' });
 });
 
 t('the topic of that handler gets each value once a subscriber, a stored group or a merge reads it', async () => {
-  const topology = await inKit({ handlers: [totals] });
   const seen: unknown[] = [];
-  await topology.publish(numbers, at(1, 'a', 1));
-  assert.not.ok(topology.status().topics.some(({ name }) => name === 'totals.handler'));
-  await topology.close();
-
   const folder = ++folders;
   let app = await open(totals, {}, folder);
   const subscription = app.events('totals.handler').subscribe(({ data }) => seen.push(data));

@@ -8,7 +8,13 @@ import { isLogClosed } from '../../../../core/events/move/topic-moves.ts';
 import { fieldsOf } from '../../../../core/events/registry/registry-input.ts';
 import { derived, type Field, flag, list, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
 import { parseTime } from '../../../../core/kit/written-time.ts';
-import { growsNothing } from '../../../compat/app/merged-growth.ts';
+import {
+  checkHasPast,
+  formerGroupOf,
+  growsNothing,
+  seekFormerGroup,
+  storesNothing,
+} from '../../../compat/app/former-topics.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import { membersOfGroup } from '../../../events/topics/admin/group-members.ts';
 import type { GroupSummary, TopicSummary } from '../../../events/topics/admin/summaries.ts';
@@ -105,6 +111,7 @@ export const EVENT_REQUESTS = {
       limit: number({ min: 1, max: SEARCH_LIMIT_MAX, whole: true, otherwise: 50 }),
     },
     async (params, { host, signal }) => {
+      checkHasPast(host.pipelines, params.topic);
       const topic = await loggedTopic(host, params.topic);
       if (topic === null)
         throw new RangeError(`topic ${params.topic} is not in the event log, which keeps past events`);
@@ -161,6 +168,8 @@ export const EVENT_REQUESTS = {
       const pipeline = host.pipelines.config.pipelines.find((one) => one.name === params.group && one.topic === topic);
       const group = pipeline?.storedName ?? params.group;
       const log = await host.eventLog();
+      const former = await seekFormerGroup(host.pipelines, { topic, group, to });
+      if (former !== null) return former;
       if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
       let isBack = false;
       await host.pipelines.seekAlone(async () => {
@@ -228,6 +237,8 @@ async function moveContext(host: Runtime, asked: AbortSignal) {
 }
 
 async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { readonly topic: string }) {
+  if (options.follow === true) await host.pipelines.services.keepTopics.demand(topic);
+  else checkHasPast(host.pipelines, topic);
   const opened = await loggedTopic(host, topic);
   if (opened === null) {
     const isPast = options.follow !== true || !host.pipelines.hasTopic(topic);
@@ -330,10 +341,13 @@ async function countsOf(host: Runtime, names: readonly string[]): Promise<Readon
 async function groupsOf(host: Runtime, topic: string): Promise<readonly GroupSummary[]> {
   const log = await host.eventLog();
   log.checkNotMoved(topic);
+  const former = await formerGroupOf(host.pipelines, topic);
+  if (former !== null && storesNothing(host.pipelines, topic)) return [former];
   if ((await loggedTopic(host, topic)) === null && host.pipelines.hasTopic(topic)) {
     throw new RangeError(`topic ${topic} is not in the event log: its propagator keeps no consumer groups`);
   }
-  return await log.groups(topic);
+  const groups = await log.groups(topic);
+  return former === null ? groups : [former, ...groups.filter(({ group }) => group !== former.group)];
 }
 
 interface Seek {

@@ -2,7 +2,7 @@
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { hasCode, unknownTopic } from '../../../../core/kit/errors.ts';
-import { growsNothing } from '../../../compat/app/merged-growth.ts';
+import { growsNothing } from '../../../compat/app/former-topics.ts';
 import type { DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { clientZnodes } from '../../../events/shared/client-znodes.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';

@@ -5,6 +5,7 @@
  */
 
 import type { Observer } from 'rxjs';
+import { exportedDeletion, withDeletedKeys } from '../../../../core/compat/kept-deletions.ts';
 import { type StateView, shownState, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
 import { type EntriesRange, type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { viewedKey } from '../../../../core/events/entries/viewed-key.ts';
@@ -385,7 +386,10 @@ export class KeyStates {
    * @param show  returns what to list as a key's state
    */
   entries(request: StatePageRequest, show?: ShowKey): Promise<StatePage> {
-    return this.show(null, (records) => this.pageIn(records, request, records.filter(request.where ?? {}), show));
+    const { raw, where } = request;
+    const isExportOfKeep = raw === true && this.#view === KEPT_VIEW && Object.keys(where ?? {}).length === 0;
+    const filterIn = (records: KeyStore) => (isExportOfKeep ? withDeletedKeys(records) : records.filter(where ?? {}));
+    return this.show(null, (records) => this.pageIn(records, request, filterIn(records), show));
   }
 
   /** @internal Like `entries`, for any filter. Call it inside a query. */
@@ -403,14 +407,16 @@ export class KeyStates {
       const record = parseKeyRecord(text);
       const { timers, labels } = record;
       const state = raw ? record.state : show(records, key, record);
-      const hasEntries = (): boolean => new StoredEntries(records, key).names({ limit: 1 }).length > 0;
+      const deletion = raw ? this.#deletionOf(records, key) : null;
+      const hasEntries = (): boolean =>
+        deletion !== null || new StoredEntries(records, key).names({ limit: 1 }).length > 0;
       const hasMore = (): boolean =>
         timers.length > 0 || labels !== undefined || hasEntries() || hasTasks(records, key);
       if (state !== undefined || ((raw || !this.#view?.listsOnlyStates) && hasMore()))
         entries.push({
           key,
           state,
-          timers: raw ? exportedTimers(record) : timers,
+          timers: deletion ? [deletion.timer] : raw ? exportedTimers(record) : timers,
           ...(labels && this.#view !== KEPT_VIEW && { labels }),
           ...(raw && hasEntries() && { hasEntries: true }),
           ...(raw && hasTasks(records, key) && { hasTasks: true }),
@@ -422,10 +428,20 @@ export class KeyStates {
     return { entries, next: keys.length < limit ? null : (keys.at(-1) ?? null) };
   }
 
+  #deletionOf(records: KeyStore, key: string) {
+    return this.#view === KEPT_VIEW ? exportedDeletion(records, key) : null;
+  }
+
   /** One page of a key's committed entries. */
   async entriesOf(key: string, options: EntriesRange & { readonly limit: number }): Promise<EntryPage<unknown>> {
     checkString(key, 'key');
-    const { entries, next } = await this.query((records) => new StoredEntries(records, key).page(options));
+    const { entries, next } = await this.query((records) => {
+      const page = new StoredEntries(records, key).page(options);
+      // A history asks for a range, and its windows sort before this entry.
+      const entry = page.next === null && !('from' in options) ? this.#deletionOf(records, key)?.entry : undefined;
+      const isListed = entry?.name.startsWith(options.prefix ?? '') && entry.name > (options.after ?? '');
+      return entry && isListed ? { ...page, entries: [...page.entries, entry] } : page;
+    });
     return { entries: entries.map(({ name, value }) => ({ name, value: JSON.parse(value) })), next };
   }
 

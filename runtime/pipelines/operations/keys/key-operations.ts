@@ -170,11 +170,8 @@ export class KeyOperations {
     const given = options.pipeline && this.#running.keepHandlers.ownerOf(splitTableName(options.pipeline)[0]);
     const pipeline = given && this.#running.named(given).name;
     const { timeline, seams } = this.#running.services;
-    return await timelineOf(
-      key,
-      { ...options, pipeline },
-      { pipelines: this.#running.all(), timeline, clock: seams.clock },
-    );
+    const parts = { pipelines: this.#running.all(), timeline, clock: seams.clock };
+    return await this.#running.keepHandlers.timeline(options, (page) => timelineOf(key, { ...page, pipeline }, parts));
   }
 
   /** Keys that begin with `start` and have timeline entries: up to `limit` of each pipeline. */

@@ -47,6 +47,8 @@ export async function* feedSteps(feed: Feed, services: FeedServices): Generator 
     await withAnySignal([stopping, reading.signal], async (signal) => {
       await drainCopy(reading, config, { ...services, closing: signal });
       await handOver(reading, { ...feed, request: { ...feed.request, signal } }, services);
+    }).catch((error: unknown) => {
+      if (!reading.isReplaced) throw error;
     });
   }
 }

@@ -45,6 +45,8 @@ export class Reading {
   readonly assignments: ReadonlyMap<number, number>;
   /** Called when events are pulled or settled, and there is room. */
   onRoom = (): void => {};
+  /** A seek has ended it, so the next one begins at once. */
+  isReplaced = false;
   readonly #assignment: number;
   readonly #onEvents: () => void;
   readonly #ending = sharedAbort();
@@ -126,6 +128,11 @@ export class Reading {
       return this.ledger.positionWith(deliveries.map(({ offset }) => offset));
     };
     return this.stored.hold(next, () => this.settle(deliveries));
+  }
+
+  endForSeek(): void {
+    this.isReplaced = true;
+    this.end();
   }
 
   end(): void {

@@ -11,12 +11,14 @@ import type { MergePosition } from '../../../../core/events/groups/merge-positio
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
+import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import type { GroupMove } from '../../../../core/hooks/topic-rewind.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { DemandedCopy } from '../../../compat/pipelines/demanded-copy.ts';
 import { skippingCopy } from '../../../compat/pipelines/merged-topic.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
+import { pauseAfter } from '../../../kit/retry.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
@@ -77,6 +79,27 @@ class Inputs {
   async end(): Promise<number> {
     const reading = this.reader?.reading;
     return reading?.ledger.next ?? (await readCheckpointOf(this.place, this.#services.closing)).count ?? 0;
+  }
+
+  async settled(): Promise<number> {
+    return this.reader?.reading?.ledger.unsettled ?? (await this.end());
+  }
+
+  /** Continues at this place in each input, with the state as it is. */
+  async seek(to: TopicPlace): Promise<void> {
+    const { topics, seams, closing: signal } = this.#services;
+    const ends = (await this.#endsOf('all')).filter(({ topic }) => topic !== this.#topic);
+    const offsetsIn = (topic: string) => topics.named(topic).propagator.rewind?.offsetsAt(to, signal);
+    const moved = await Promise.all(
+      ends.map(async (end) => ({ ...end, offsets: (await offsetsIn(end.topic)) ?? end.offsets })),
+    );
+    const change = (found: FoundPosition) => {
+      const copy = skippingCopy(found, this.#topic).merged.filter(({ topic }) => topic === this.#topic);
+      return { merged: [...moved, ...copy], seen: found.seen, count: found.count ?? 0 };
+    };
+    for (let conflicts = 1; (await changePosition(this.place, { change, fences: [], signal })) === null; conflicts += 1)
+      await pauseAfter(conflicts, seams, signal);
+    this.reader?.reading?.endForSeek();
   }
 
   subscribe(): InputReader {

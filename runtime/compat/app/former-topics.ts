@@ -1,0 +1,78 @@
+/**
+ * Commands for a definition's `<name>.merged` and `<name>.handler`, which usually store nothing. A script gets the response that it got
+ * while those were topics.
+ */
+
+import { keepTopicsOf } from '../../../core/compat/keep-names.ts';
+import { flowOf } from '../../../core/events/plan/config-shape.ts';
+import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
+import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
+import type { Pipelines } from '../../pipelines/pipelines.ts';
+import type { InputsTopic } from '../../pipelines/running/inputs/inputs-topic.ts';
+
+/** Whether it is such a topic, and nothing has asked for its events. */
+export function storesNothing(pipelines: Pipelines, topic: string): boolean {
+  if (pipelines.isUnstored(topic)) return !inputsOf(pipelines, topic).copy.isDemanded;
+  return !pipelines.hasTopic(topic) && keepTopicsOf(pipelines.declared).includes(topic);
+}
+
+function inputsOf(pipelines: Pipelines, topic: string): InputsTopic['inputs'] {
+  return (pipelines.services.topics.named(topic) as InputsTopic).inputs;
+}
+
+/** @throws RangeError if it is such a topic. An empty list would look as if nothing had happened */
+export function checkHasPast(pipelines: Pipelines, topic: string): void {
+  if (storesNothing(pipelines, topic))
+    throw new RangeError(
+      `topic ${topic} stores no past events: use --follow to see new ones, or look at its definition's inputs and state`,
+    );
+}
+
+/** Whether it is such a topic. @throws RangeError for the merged one of a definition with state */
+export async function growsNothing(pipelines: Pipelines | null, topic: string): Promise<boolean> {
+  if (pipelines === null) return false;
+  if (!pipelines.isUnstored(topic)) return storesNothing(pipelines, topic);
+  const steps = pipelines.declared.flatMap((one) => (one.topic === topic ? one.operators : []));
+  if (!steps.some((step) => flowOf(step).isHeld)) return true;
+  const { MERGES } = await import('../../pipelines/running/growth/obstacles.ts');
+  throw new RangeError(`topic ${topic} cannot grow: its definition ${MERGES}`);
+}
+
+/** Stands for the group in which the definition has read that topic. Null for any other topic. */
+export async function formerGroupOf(pipelines: Pipelines, topic: string): Promise<GroupSummary | null> {
+  const merging = mergingOf(pipelines, topic);
+  if (merging === undefined && !keepTopicsOf(pipelines.declared).includes(topic)) return null;
+  const offset = merging === undefined ? 0 : await inputsOf(pipelines, topic).settled();
+  const lag = (merging && (await pipelines.lag(merging.name))) ?? 0;
+  const partitions = [{ partition: 0, offset, lag }];
+  return {
+    group: merging?.storedName ?? topic,
+    topic,
+    generation: 1,
+    members: 1,
+    partitions,
+    lag,
+    lastRebalance: null,
+  };
+}
+
+function mergingOf(pipelines: Pipelines, topic: string) {
+  return pipelines.isUnstored(topic) ? pipelines.declared.find((one) => one.topic === topic) : undefined;
+}
+
+/** Moves that group, which for a merged topic means all inputs. @returns null for any other group */
+export async function seekFormerGroup(
+  pipelines: Pipelines,
+  { topic, group, to }: { readonly topic: string; readonly group: string; readonly to: TopicPlace },
+): Promise<(GroupSummary & { warnings?: readonly string[] }) | null> {
+  const before = await formerGroupOf(pipelines, topic);
+  if (before?.group !== group) return null;
+  const merging = mergingOf(pipelines, topic);
+  if (merging === undefined)
+    return { ...before, warnings: ['keep is a part of its steps, so it has no events to skip or repeat'] };
+  if (typeof to === 'object' && 'offset' in to && to.offset > 0)
+    throw new RangeError(`topic ${topic} stands for several partitions: seek to start, end or a time`);
+  await pipelines.seekAlone(() => inputsOf(pipelines, topic).seek(to));
+  const after = (await formerGroupOf(pipelines, topic)) ?? before;
+  return to === 'end' ? after : { ...after, warnings: await pipelines.warnOfSeek(merging.name) };
+}

@@ -1,0 +1,172 @@
+/** Programs of release 0.1.2 that name the parts which a definition had then: `<name>.merged` and `<name>.handler`. */
+
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Plugin } from '../../../core/hooks/index.ts';
+import { definePipeline } from '../../../plugins/streams/index.ts';
+import { type App, defineApp } from '../../../runtime/app/index.ts';
+import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
+import { eventually } from '../../support/eventually.ts';
+import { findFreePorts } from '../../support/free-ports.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
+import { add, at, numbers, START_MS } from './support.ts';
+
+const t = suite('scenario/streams/old-names', { timeoutMs: 120_000 });
+const directory = makeTemporaryDirectory('old-names');
+const opened: { stop(): Promise<unknown> }[] = [];
+let folders = 0;
+
+const sums = definePipeline('sums', (from) =>
+  from(numbers)
+    .keyBy((_, { key }) => key)
+    .scan(add, 0)
+    .keep(),
+);
+const FIRST = [at(1, 'a', 1), at(2, 'a', 2)];
+
+async function inKit(options: Parameters<typeof testTopology>[0] = {}): Promise<TestTopology> {
+  const topology = await testTopology({ handlers: [sums], ...options });
+  opened.push({ stop: () => topology.close() });
+  return topology;
+}
+
+async function open(options: Parameters<typeof defineApp>[0] = {}): Promise<App> {
+  const cwd = join(directory.path, String(++folders));
+  mkdirSync(cwd);
+  const app = defineApp({ handlers: [sums], cwd, config: {}, log() {}, ...options });
+  opened.push(app);
+  await app.publish(numbers, FIRST);
+  await app.catchUp('sums');
+  return app;
+}
+
+async function sumAfter(app: App, value: number): Promise<unknown> {
+  await app.publish(numbers, at(9, 'a', value));
+  await app.catchUp('sums');
+  return await app.stateOf(sums, 'a');
+}
+
+async function openWithRoutes() {
+  const [port = 0] = await findFreePorts(1);
+  const app = await open({ config: { ensemble: { ui: { port } } } });
+  const send = (route: string, params: object, signal: AbortSignal | null = null) => {
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(params) };
+    return fetch(`http://127.0.0.1:${port}/api/events.${route}`, { ...request, signal });
+  };
+  const ask = async (route: string, params: object): Promise<string> => await (await send(route, params)).text();
+  return { app, send, ask };
+}
+
+t.after.each(async () => {
+  for (const one of opened.splice(0)) await one.stop();
+});
+t.after(() => directory.remove());
+
+t('the test kit lists the events of both topics, once each, also beside a consumer', async () => {
+  const topology = await inKit();
+  const valuesIn = (topic: string) => topology.events(topic).map(({ event }) => event.data);
+  await topology.publish(numbers, FIRST);
+  topology.consume('sums.merged', { group: 'g' }, () => {}).subscribe();
+  await topology.publish(numbers, at(3, 'a', 4));
+  assert.equal(valuesIn('sums.merged'), [1, 2, 4]);
+  assert.equal(valuesIn('sums.handler'), [1, 3, 7]);
+});
+
+t('the hooks handling and handled get each kept value under the name of the handler', async () => {
+  const seen = { handling: [] as unknown[], handled: [] as unknown[] };
+  const spy: Plugin = {
+    name: 'spy',
+    apply({ hooks }) {
+      for (const hook of ['handling', 'handled'] as const)
+        hooks[hook].tap((events, { pipeline }) => {
+          if (pipeline === 'sums.handler') seen[hook].push(...events.map(({ data }) => data));
+        });
+    },
+  };
+  await open({ plugins: [spy] });
+  assert.equal(seen, { handling: [1, 3], handled: [1, 3] });
+});
+
+t('a schema of the merged topic still checks the inputs', async () => {
+  const app = await open({ config: { schemas: { 'sums.merged': { schema: { type: 'number', maximum: 5 } } } } });
+  assert.equal([await sumAfter(app, 10), (await app.deadLetters('sums')).length], [3, 1]);
+});
+
+t("an erase of the handler deletes kept values, and leaves the steps' state and the input", async () => {
+  const app = await open();
+  const options = { pipelines: ['sums.handler'], topics: ['sums.handler', 'sums.handler.state'] };
+  await app.erase('a', { ...options, dryRun: true });
+  assert.is(await app.stateOf(sums, 'a'), 3);
+  const { left, pipelines } = await app.erase({ prefix: 'a' }, options);
+  assert.equal([pipelines, await app.stateOf(sums, 'a'), await sumAfter(app, 4)], [['sums.handler'], undefined, 7]);
+  assert.match(JSON.stringify(left), /erase from pipeline sums/);
+  await app.reprocess('sums');
+  assert.is(await sumAfter(app, 0), 7);
+  await app.erase('a', { pipelines: ['sums', 'sums.handler'] });
+  assert.is(await sumAfter(app, 1), 1);
+});
+
+t("the timeline has kept values under the handler's name, which selects only those", async () => {
+  const topology = await inKit({ timeline: { keepMs: 60_000 } });
+  for (const event of [...FIRST, at(3, 'a', 4)]) await topology.publish(numbers, event);
+  const last = await topology.timeline('a', { pipeline: 'sums', limit: 2 });
+  assert.equal(last.map(({ pipeline }) => pipeline).join(), 'sums,sums.handler');
+  const kept = await topology.timeline('a', { pipeline: 'sums.handler', limit: 2 });
+  assert.equal(kept.map(({ state }) => (state as { value: number }).value).join(), '3,7');
+});
+
+t('an export has a deletion as that handler has stored it, and after its import, older values stay out', async () => {
+  const handlers = [definePipeline('last', (from) => from('rows').keep())];
+  const [source, target] = [await inKit({ handlers }), await inKit({ handlers })];
+  await source.publish('rows', [at(5, 'a', 1), at(5, 'b', null), at(5, 'c', 3)]);
+  const exported: unknown[] = [];
+  for await (const { key, state, timers } of source.states('last', { raw: true })) {
+    for await (const { name, value } of source.entries('last', key)) {
+      exported.push([key, name, value, timers.map((timer) => timer.name)]);
+      await target.setState('last', key, { entries: { [name]: value } });
+    }
+    await target.setState('last', key, { state: state ?? null }, { raw: true });
+  }
+  assert.equal(exported, [['b', 'deleted', START_MS + 5000, ['deleted']]]);
+  await target.publish('rows', at(4, 'b', 'older'));
+  assert.equal([await target.stateOf('last', 'b'), await target.stateOf('last', 'c')], [undefined, 3]);
+  await target.setState('last', 'b', { entries: null });
+  await target.publish('rows', at(4, 'b', 'older'));
+  assert.is(await target.stateOf('last', 'b'), 'older');
+});
+
+t('commands take both topics, and only one that follows the values stores them', async () => {
+  const { app, ask, send } = await openWithRoutes();
+  const isStored = async () => (await app.status()).pipelines.topics.some(({ name }) => name === 'sums.handler');
+  for (const [topic, group] of Object.entries({ 'sums.merged': 'sums', 'sums.handler': 'sums.handler' })) {
+    assert.match(await ask('groups', { topic }), `"group":"${group}"`);
+    assert.match(await ask('losses', { topic }), '"losses":[]');
+    assert.match(await ask('seek', { topic, group, to: 'end' }), '"lag":0');
+    assert.match(await ask('tail', { topic, last: 1 }), /stores no past events/);
+  }
+  assert.match(await ask('grow', { topic: 'sums.handler', partitions: 4 }), '"partitions":4');
+  assert.not.ok(await isStored());
+  const ending = new AbortController();
+  const following = send('tail', { topic: 'sums.handler', from: 'start', follow: true }, ending.signal);
+  await eventually(isStored);
+  await sumAfter(app, 4);
+  for await (const piece of (await following).body ?? []) if (Buffer.from(piece).includes('"data":7')) break;
+  ending.abort();
+});
+
+t('a seek in the merged topic skips the backlog of the inputs, or repeats them', async () => {
+  const { app, ask } = await openWithRoutes();
+  const seek = (to: unknown) => ask('seek', { topic: 'sums.merged', group: 'sums', to });
+  await app.pause('sums');
+  await app.publish(numbers, at(3, 'a', 100));
+  await seek('end');
+  await app.resume('sums');
+  assert.is(await sumAfter(app, 4), 7);
+  assert.match(await seek('start'), /count twice/);
+  await app.catchUp('sums');
+  assert.is(await app.stateOf(sums, 'a'), 114);
+  assert.match(await seek({ offset: 2 }), /start, end or a time/);
+});
+
+t.run();
