@@ -6,9 +6,10 @@ import { pathToFileURL } from 'node:url';
 import { guardOf, withHiddenNames } from '../../runtime/compat/app/guarded-names.ts';
 import { eventually } from '../support/eventually.ts';
 import { openKafkaSite } from '../support/kafka-site.ts';
-import { builtRelease, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, commandFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { Sales, type ShopOptions, ShopProcess } from './definitions/shop-process.ts';
 
 const t = suite('release/definitions', { timeoutMs: 400_000 });
@@ -122,6 +123,31 @@ t('an older worker that was frozen during the conversion counts nothing when it 
   assert.is((await totalsIn(old))?.partitions?.own, 0);
   await old.stop();
   await sales.check(upgraded);
+});
+
+t('topics that the older release has moved to Kafka can move back after the upgrade', async () => {
+  const site = await openKafkaSite(2);
+  cleanUps.push(() => site.close());
+  const { cwd, config } = site.optionsOf('shop');
+  const on = (propagator: unknown) => ({ cwd, config: { propagator } });
+  const move = async (age: keyof typeof ROOTS, shop: ShopProcess, direction: string): Promise<void> => {
+    const words = ['events', 'move', '--all', direction, `kafka://${config.propagator.options.brokers}`];
+    const { exitCode, stderr } = await runThreadkeeper([...words, '--pid', String(shop.pid)], {
+      main: commandFile(ROOTS[age]),
+    });
+    assert.is(exitCode, 0, stderr);
+    await shop.stop();
+  };
+  const sales = new Sales();
+  const old = await started('old', on('log'));
+  await sales.check(old);
+  await move('old', old, '--to');
+  const upgraded = await started('new', on(config.propagator));
+  await sales.check(upgraded);
+  const isOld = ({ topic }: { topic: string }): boolean => /\.(handler|merged)/.test(topic);
+  await eventually(async () => !(await site.server.topics()).some(isOld), PATIENCE);
+  await move('new', upgraded, '--from');
+  await sales.check(await started('new', on('log')));
 });
 
 t(

@@ -712,6 +712,9 @@ for (const name of ['sums', 'renamed'])
       await restart('kafka');
       assert.not((await cluster.topics()).some(({ topic }) => topic === 'sums.merged'));
       assert.is(await countAt(20), 8);
+      await moveAll('log');
+      await restart('log');
+      assert.is(await countAt(30), 8);
     },
   );
 

@@ -18,7 +18,7 @@ import {
   topicsWhere,
 } from '../../../../core/events/move/topic-moves.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { isMergedDefinition, mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import { OWN_TOPICS_PATH, replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { type KafkaAddress, parseKafkaAddress } from '../../../events/move/kafka-address.ts';
 import {
@@ -38,6 +38,7 @@ import { type CopyReport, copyRegistry } from '../../../events/registry/copy-reg
 import { externalApi } from '../../../events/registry/external-registry.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { absentTopicsOnKafka } from '../catalog/absent-pipelines.ts';
+import { readCatalog } from '../catalog/catalog-znodes.ts';
 import { PROCESSES_PATH } from '../health/process-facts.ts';
 import { sidesOf, type TopicPlaces } from './topic-places.ts';
 
@@ -299,7 +300,8 @@ class MoveOfAll {
     const { pipelines, log } = this.#context;
     if (sidesOf(pipelines.config).get(topic) !== 'kafka') return;
     const used = (await pipelines.externalTopic(topic)?.end())?.topicId;
-    const isUsed = pipelines.hasTopic(topic) || (await log.znodes.children(OWN_TOPICS_PATH)).includes(topic);
+    const isOpen = pipelines.hasTopic(topic) && !pipelines.isUnstored(topic);
+    const isUsed = isOpen || (await log.znodes.children(OWN_TOPICS_PATH)).includes(topic);
     if (route === null ? isUsed : used !== undefined && used !== route.kafkaId)
       throw new RangeError(`${shown(this.#address)} does not have the topic ${topic} that the pipelines use`);
   }
@@ -343,8 +345,18 @@ class MoveOfAll {
     const { places, pipelines, signal } = this.#context;
     signal.throwIfAborted();
     const move = { to: this.#to, step, address: shown(this.#address) };
-    const moving = topics.map((topic) => [topic, { ...move, name: topic }] as const);
+    const moving = [...topics, ...(await this.#mergedBeside(topics))].map(
+      (topic) => [topic, { ...move, name: topic }] as const,
+    );
     await places.change(pipelines, (moves) => new Map([...moves, ...moving]), { signal });
+  }
+
+  /** A definition's merged topic may store nothing. The catalog still has it as that pipeline's place, so it moves with the state. */
+  async #mergedBeside(topics: readonly string[]): Promise<readonly string[]> {
+    const { entries } = await readCatalog(this.#context.log.znodes);
+    return entries.flatMap(({ storedName, topic }) =>
+      topic === mergedTopicOf(storedName) && topics.includes(stateTopicOf(storedName)) ? topic : [],
+    );
   }
 
   /** A client's transaction that began before the topic was closed may still commit. */
