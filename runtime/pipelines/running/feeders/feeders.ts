@@ -67,7 +67,9 @@ export class Feeders {
 
   /** Call it before `all`, which includes what is known of other pools. */
   async askPools(): Promise<void> {
-    await this.pools?.refresh([...this.host.byName.keys()]);
+    const { byName, checked } = this.host;
+    // During a rename, a process with the old name is no other pool.
+    await this.pools?.refresh([...byName.keys(), ...checked.pipelines.flatMap(({ config }) => config.formerNames)]);
   }
 
   /** @param seen  what handlers have emitted to in earlier runs */
