@@ -22,6 +22,12 @@ export const ENTRIES: Required<StepEntries> = {
       const adopt = owner.entries.moves?.adopt ?? adoptEntry;
       adopt({ ...entry, name: owner.name, outOfOrderMs: 0 }, owner.partOf(table));
     },
+    beforeJoining(entry, table) {
+      const owner = ownerOf(entry.name);
+      if (owner === null) return [];
+      const names = owner.entries.moves?.beforeJoining?.({ ...entry, name: owner.name }, owner.partOf(table)) ?? [];
+      return names.map((name) => owner.prefix + name);
+    },
     onLeaving(entry, table) {
       const owner = ownerOf(entry);
       owner?.entries.moves?.onLeaving?.(owner.name, owner.partOf(table));
@@ -38,5 +44,5 @@ function ownerOf(entry: string) {
   const place = placeOfEntry(entry);
   const entries = place !== null && Object.hasOwn(KINDS, place.kind) ? kindOf(place.kind as Kind).entries : undefined;
   if (place === null || entries === undefined) return null;
-  return { entries, name: place.name, partOf: (table: StateStore) => partOfState(table, place.prefix) };
+  return { ...place, entries, partOf: (table: StateStore) => partOfState(table, place.prefix) };
 }

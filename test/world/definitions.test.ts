@@ -9,7 +9,7 @@ import { expectToPass } from './seeds.ts';
 const t = suite('world/definitions', { timeoutMs: 420_000 });
 
 /** A change to how stories are picked shifts them: then pick others. */
-const SEEDS = [12, 21, 34, 35, 43, 44];
+const SEEDS = [12, 14, 17, 21, 34, 35, 36, 43, 44, 57];
 
 function wayOf({ merges }: Definition): string {
   return merges.length > 1 || merges.some(({ key }) => key !== undefined) ? 'meeting' : 'by partition';
@@ -30,6 +30,16 @@ t('the seeds have every step with state, and both ways to run on both sites', ()
     wanted.filter((one) => !found.includes(one)),
     [],
   );
+});
+
+t('on the event log, both ways to run meet a power cut, a full disk and a move', () => {
+  const onLog = SEEDS.map(FAMILIES.definitions.storyOf).filter(({ mix }) => mix.site === 'log');
+  for (const trouble of ['power-cut', 'full-disk', 'move']) {
+    const stories = onLog.filter(({ steps }) => steps.some(({ kind }) => kind === trouble));
+    const definitions = stories.flatMap(({ mix }) => mix.streams?.graph.pipelines.filter(isDefinition) ?? []);
+    const ways = definitions.filter(({ keep }) => keep !== 'nothing').map(wayOf);
+    assert.equal([...new Set(ways)].sort(), ['by partition', 'meeting'], trouble);
+  }
 });
 
 t('their results, kept values and dead letters stay exact through operations and faults', async () => {

@@ -232,6 +232,14 @@ export function resetClock(state: StateStore): void {
   state.delete(CLOCK_ENTRY);
 }
 
+/** @internal Takes back all that a pinned clock has released. @returns the watermark that it had */
+export function rewindPinnedClock(state: StateStore): number {
+  const seen = seenIn(state);
+  if (seen === null) return Number.NEGATIVE_INFINITY;
+  store(state, { ...seen, heldMs: Number.NEGATIVE_INFINITY });
+  return seen.heldMs ?? Math.max(seen.floorMs, seen.newestMs);
+}
+
 function limitsOf(state: StateStore): Readonly<TimeLimits> {
   return state.limits ?? NO_LIMITS;
 }

@@ -99,7 +99,7 @@ export function* movesOutOf(
   const { adopt = adoptEntry, onLeaving } = placed.operator.moves ?? {};
   const outOfOrderMs = placed.operator.timed?.outlook(source)?.outOfOrderMs ?? 0;
   const heirs = heirsOf(partition, growth);
-  for (const name of namesIn(source)) {
+  for (const name of namesToMove(partition, placed, source, growth)) {
     const fate = fateOf(placed, name, partition, growth);
     const hasKey = typeof fate === 'number';
     const targets = hasKey ? [fate] : fate === 'copy' ? heirs : [];
@@ -113,6 +113,15 @@ export function* movesOutOf(
       }
       yield { hasKey, value };
     }
+  }
+}
+
+function* namesToMove(partition: number, placed: PlacedOperator, table: StateTable, { from, to }: Growth) {
+  const beforeJoining = to % from === 0 ? undefined : placed.operator.moves?.beforeJoining;
+  for (const name of namesIn(table)) {
+    const joins = beforeJoining !== undefined && keyOfPlaced(placed, name) === null;
+    if (joins) yield* beforeJoining({ name, growth: from, partition }, table);
+    if (!joins || table.peek(name) !== undefined) yield name;
   }
 }
 

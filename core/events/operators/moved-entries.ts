@@ -18,6 +18,11 @@ export interface MovedEntry {
 export interface EntryMoves {
   /** In place of `adoptEntry`. */
   adopt(entry: MovedEntry, state: StateStore): void;
+  /**
+   * Called before an entry without a key is copied to partitions that get keys from several old ones. It may change or delete that entry.
+   * @returns the names of further entries that it has written, which are copied too
+   */
+  beforeJoining?(entry: Pick<MovedEntry, 'name' | 'growth' | 'partition'>, state: StateStore): readonly string[];
   /** Called before an entry with a key is deleted from its old partition. */
   onLeaving?(name: string, state: StateStore): void;
   /** Whether the entry says how to read the others. Partitions can join their keys only if they agree on it. */

@@ -82,13 +82,22 @@ export class Joining<Payload> {
   /** Whether a value of this side is emitted if it has no partner. */
   readonly goesAlone = (side: Side): boolean => this.#rules.unmatched === 'both' || this.#rules.unmatched === side;
 
-  /** Null if the value is too early. @throws RangeError at the bound of its key */
-  add(arrival: Arrival<Payload>, { state, nowMs, tickAgain }: OperatorScope): Joined<Payload> | null {
+  /**
+   * Null if the value is too early.
+   * @param keyMs  a time that its key has reached, which may be ahead of the clock
+   * @throws RangeError at the bound of its key
+   */
+  add(
+    arrival: Arrival<Payload>,
+    { state, nowMs, tickAgain }: OperatorScope,
+    keyMs = -Infinity,
+  ): Joined<Payload> | null {
     const watermarkMs = this.#clock.observe(state, arrival.timeMs, nowMs);
     if (watermarkMs === null) return null;
     const expired = this.#buffer.expire(state, watermarkMs);
     if (expired.hasMore) tickAgain?.();
-    return { alone: this.#aloneIn(expired), partners: this.#buffer.add(state, arrival, watermarkMs), watermarkMs };
+    const ownMs = Math.max(watermarkMs, keyMs);
+    return { alone: this.#aloneIn(expired), partners: this.#buffer.add(state, arrival, ownMs), watermarkMs: ownMs };
   }
 
   /** @returns the values that have expired without a partner, and are emitted on their own */

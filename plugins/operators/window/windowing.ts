@@ -90,8 +90,8 @@ export class Windowing {
     this.timed = timedWindows(this.#clock, layout, holds);
   }
 
-  /** Null if the value is too early. */
-  add(value: TimedValue, { state, partition, nowMs, tickAgain }: OperatorScope): Counted | null {
+  /** Null if the value is too early. @param keyMs  a time that its key has reached, which may be ahead of the clock */
+  add(value: TimedValue, { state, partition, nowMs, tickAgain }: OperatorScope, keyMs = -Infinity): Counted | null {
     const { key, timeMs } = value;
     const change = this.#recordOptions(state);
     const windows = this.#windowsIn(change);
@@ -103,14 +103,15 @@ export class Windowing {
     // Closing first makes room in a full state. But an event behind the watermark may belong to a window that is due.
     const closedFirst = timeMs >= watermarkMs ? windows.close(state, watermarkMs, finalMs) : null;
     if (this.#storesPieces || change !== null) sweep(state, this.#sweepMax);
-    const { isLate, amended, early } = windows.add(state, value, watermarkMs, finalMs);
+    const ownMs = Math.max(watermarkMs, keyMs);
+    const { isLate, amended, early } = windows.add(state, value, ownMs, Math.max(finalMs, keyMs));
     const closing = closedFirst ?? windows.close(state, watermarkMs, finalMs);
     if (closing.hasMore) tickAgain?.();
     if (change !== null) endChange(state, change, closing, finalMs - this.#layout.lateMs);
     const { closed } = closing;
-    if (amended.length + early.length === 0) return { results: closed, isLate, watermarkMs };
+    if (amended.length + early.length === 0) return { results: closed, isLate, watermarkMs: ownMs };
     const results = closedFirst === null ? [...amended, ...early, ...closed] : [...amended, ...closed, ...early];
-    return { results, isLate, watermarkMs };
+    return { results, isLate, watermarkMs: ownMs };
   }
 
   tick(scope: TickScope): readonly WindowResult[] {

@@ -193,25 +193,32 @@ export function nextNumber(state: StateStore): number {
 
 /** A time in the state that never goes back. A growth keeps the latest one. */
 export class RisingTime {
-  readonly #name: string;
+  readonly name: string;
 
   constructor(name: string) {
-    this.#name = RISING + name;
+    this.name = RISING + name;
   }
 
   in(state: StateStore): number {
-    return Number(state.get(this.#name) ?? -Infinity);
+    return Number(state.get(this.name) ?? -Infinity);
   }
 
   /** @returns the later of this time and the stored one */
   raise(state: StateStore, timeMs: number): number {
     const storedMs = this.in(state);
-    if (timeMs > storedMs) state.put(this.#name, timeMs);
+    if (timeMs > storedMs) state.put(this.name, timeMs);
     return Math.max(timeMs, storedMs);
   }
 
+  /** @returns the time that it had */
+  rewind(state: StateStore): number {
+    const timeMs = this.in(state);
+    this.reset(state);
+    return timeMs;
+  }
+
   reset(state: StateStore): void {
-    state.delete(this.#name);
+    state.delete(this.name);
   }
 }
 

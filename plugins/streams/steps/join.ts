@@ -2,7 +2,6 @@
 
 import { type CloudEvent, fields, number, oneOf, partitionCheck, type ValuesOf } from 'threadkeeper/plugin';
 import { JoinSides } from '../../../core/events/notices/join-sides.ts';
-import { resetClock } from '../../../core/events/operators/event-clock.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { invariant } from '../../../core/kit/assert.ts';
@@ -29,7 +28,8 @@ import {
   withoutKey,
 } from '../step.ts';
 import { type StoredValue, storedValue, valueIn } from '../stored.ts';
-import { advanced, advancedTick, PINNED_TIME } from './step-time.ts';
+import { timeForKey, withFormerTimes } from './former-times.ts';
+import { advanced, advancedTick, PINNED_CLOCK, PINNED_TIME, restartTime } from './step-time.ts';
 import { withBacklog, withWaitingEntries } from './waiting.ts';
 
 const TYPE = 'join';
@@ -50,7 +50,7 @@ type Payload = Half | { readonly event: CloudEvent };
 export const join = {
   ownType: TYPE,
   waitsForTime: true,
-  entries: withWaitingEntries({ keyOfEntry: keyOfJoinEntry }),
+  entries: withWaitingEntries(withFormerTimes(PINNED_CLOCK, { keyOfEntry: keyOfJoinEntry })),
   plan(options: unknown) {
     const { name, ...rules } = validated(OPTIONS, options);
     return { name, hasState: true, create: (setup) => withBacklog(joinStep(rules, setup)) };
@@ -80,7 +80,8 @@ function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSet
         return joining.goesAlone(side) ? passed(paired(side, payload, null)) : withoutKey(item, discarded);
       definition.record(scope.state);
       checkPartition(key, scope.partition);
-      const joined = joining.add({ side, key, timeMs, source: item.cause.source, id, payload }, advanced(scope));
+      const arrival = { side, key, timeMs, source: item.cause.source, id, payload } as const;
+      const joined = joining.add(arrival, advanced(scope), timeForKey(key, scope));
       invariant(joined !== null, 'E544: only the step from finds a value too early');
       const outputs = joined.alone.map(alone);
       if (joined.partners === null) return [...outputs, ...late(item, joined.watermarkMs, discarded)];
@@ -91,7 +92,7 @@ function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSet
       if (joining.hasBegun(scope.state)) definition.record(scope.state);
       return joining.tick(advancedTick(scope)).map(alone);
     },
-    onRestart: resetClock,
+    onRestart: restartTime,
     outlook: joining.timed.outlook,
     countDue: (state, watermarkMs, max) => joining.countDue(state, watermarkMs, max),
     inspect: (key, state, max) =>

@@ -38,6 +38,7 @@ import {
   type StepSetup,
   validated,
 } from '../step.ts';
+import { forgetFormerTimes, timeForKey, withFormerTimes } from './former-times.ts';
 import { objectIn } from './rules.ts';
 import { INSPECTED_MAX } from './waiting.ts';
 
@@ -74,12 +75,15 @@ interface Waiting {
 export const sliding = {
   ownType: TYPE,
   waitsForTime: true,
-  entries: withGroupEntries({
-    keyOfEntry(name) {
-      const inside = INSIDE.restOf(name);
-      return inside === null ? (WAITING.restOf(name)?.slice(NUMBER_LENGTH) ?? null) : keyOfInside(inside);
-    },
-  }),
+  entries: withFormerTimes(
+    REACHED,
+    withGroupEntries({
+      keyOfEntry(name) {
+        const inside = INSIDE.restOf(name);
+        return inside === null ? (WAITING.restOf(name)?.slice(NUMBER_LENGTH) ?? null) : keyOfInside(inside);
+      },
+    }),
+  ),
   plan(kind: unknown, options: unknown, rules: unknown) {
     for (const [option, why] of Object.entries(NEEDLESS))
       if (objectIn(options ?? {}, 'the options')[option] !== undefined) throw new TypeError(`remove ${option}: ${why}`);
@@ -117,10 +121,11 @@ class SlidingWindow implements Step {
     this.#checkPartition = partitionCheck(log, 'key', 'each partition has its own window for it');
   }
 
-  apply(item: Item, { state, partition, watermarkMs }: StepScope): readonly Output[] {
+  apply(item: Item, scope: StepScope): readonly Output[] {
+    const { state, partition } = scope;
     const { key, timeMs } = item;
     // An earlier step that holds a late value takes the scope's time back.
-    const nowMs = Math.max(watermarkMs, REACHED.in(state));
+    const nowMs = Math.max(timeForKey(key, scope), REACHED.in(state));
     if (timeMs + this.#sizeMs <= nowMs) return late(item, nowMs, this.#setup.discarded);
     this.#checkPartition(key, partition);
     this.#recordOptions(state);
@@ -145,6 +150,7 @@ class SlidingWindow implements Step {
 
   onRestart(state: StateStore): void {
     REACHED.reset(state);
+    forgetFormerTimes(state);
   }
 
   countDue(state: StateStore, watermarkMs: number, max: number): number {

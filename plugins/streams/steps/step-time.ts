@@ -3,11 +3,20 @@
  * step's time has come.
  */
 
-import type { TickScope } from 'threadkeeper/plugin';
+import type { StateStore, TickScope } from 'threadkeeper/plugin';
+import { CLOCK_ENTRY, resetClock, rewindPinnedClock } from '../../../core/events/operators/event-clock.ts';
 import type { StepScope } from '../step.ts';
+import { forgetFormerTimes, type StoredTime } from './former-times.ts';
 
 /** With these rules, a pinned clock judges no value's time. */
 export const PINNED_TIME = { outOfOrderMs: 0, aheadMs: 1e15, idleMs: null, holds: 'watermark' } as const;
+
+export const PINNED_CLOCK: StoredTime = { name: CLOCK_ENTRY, rewind: rewindPinnedClock };
+
+export function restartTime(state: StateStore): void {
+  resetClock(state);
+  forgetFormerTimes(state);
+}
 
 /** Lets the pinned clock move to the step's time. */
 export function advanced(scope: StepScope): StepScope {

@@ -1,7 +1,6 @@
 /** The step `window`. What it computes is in rules.ts. */
 
 import { fields, flag, number, oneOf, optional, type StepContext } from 'threadkeeper/plugin';
-import { resetClock } from '../../../core/events/operators/event-clock.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { faultOf, LAYOUT_EFFECTS, LAYOUT_FIELDS, type LayoutOptions } from '../../operators/window/layout.ts';
 import { dataOf, idOf } from '../../operators/window/results.ts';
@@ -21,9 +20,10 @@ import {
   type StepSetup,
   validated,
 } from '../step.ts';
+import { timeForKey, withFormerTimes } from './former-times.ts';
 import { withOpenStarts } from './open-starts.ts';
 import { type Computation, objectIn, type Parts, withOwnRules } from './rules.ts';
-import { advanced, advancedTick, PINNED_TIME } from './step-time.ts';
+import { advanced, advancedTick, PINNED_CLOCK, PINNED_TIME, restartTime } from './step-time.ts';
 import { withBacklog, withWaitingEntries } from './waiting.ts';
 
 const TYPE = 'window';
@@ -39,7 +39,7 @@ const LAYOUT = fields(LAYOUT_FIELDS, faultOf);
 export const window = {
   ownType: TYPE,
   waitsForTime: true,
-  entries: withWaitingEntries(WINDOW_ENTRIES),
+  entries: withWaitingEntries(withFormerTimes(PINNED_CLOCK, WINDOW_ENTRIES)),
   plan(kind: unknown, options: unknown, computation: Computation) {
     const { name, early, lateMs, time } = validated(OPTIONS, options);
     const checked = layoutOf({ ...divisionOf(kind, computation.parts), early, lateMs }, computation);
@@ -91,7 +91,7 @@ function windowStep(
     apply(item, scope) {
       const value = parts.of(item, scope.state);
       oddities.see(value);
-      const counted = windowing.add(value, advanced(scope));
+      const counted = windowing.add(value, advanced(scope), timeForKey(item.key, scope));
       invariant(counted !== null, 'E544: only the step from finds a value too early');
       const results = counted.results.map((result) => resultOf(result, item.timeMs, sums, context));
       return counted.isLate ? [...results, ...late(item, counted.watermarkMs, discarded)] : results;
@@ -109,7 +109,7 @@ function windowStep(
       const { dueMs, pending, spanMs } = outlook;
       return { dueMs, pending: { timeMs: pending.timeMs - 1, fromMs: pending.fromMs }, spanMs };
     },
-    onRestart: resetClock,
+    onRestart: restartTime,
     countDue,
     inspect: (key, state, max) => windowing.inspect(key, state, max),
   };

@@ -9,6 +9,7 @@ import dedupe from '../../../../../plugins/operators/dedupe.ts';
 import join from '../../../../../plugins/operators/join.ts';
 import lookup from '../../../../../plugins/operators/lookup.ts';
 import window from '../../../../../plugins/operators/window/index.ts';
+import { definePipeline, type Stream } from '../../../../../plugins/streams/index.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { KEYS, OPERATORS, salesOf } from '../../../../support/growing-operators.ts';
 import { type OperatorBench, operatorBench, second } from '../../../../support/operator-bench.ts';
@@ -70,9 +71,13 @@ class Partitions {
   finish(): readonly string[] {
     for (const bench of this.benches) {
       bench.state.limits.advancedMs = Date.UTC(2025, 0);
-      for (let ticks = 0; ticks < 30; ticks += 1) this.#take(bench.tick());
+      for (let ticks = 0; ticks < 30; ticks += 1) this.tick(bench);
     }
     return this.results.toSorted();
+  }
+
+  tick(bench: OperatorBench): void {
+    this.#take(bench.tick());
   }
 
   #take(outputs: readonly OperatorOutput[] = []): void {
@@ -133,6 +138,50 @@ t('the highest watermark counts, so a closed window does not open again in any p
   assert.is(results.filter((one) => one.includes('"late"')).length, ahead.length);
   assert.is(results.filter((one) => one.includes(`@${second(0)}`)).length, KEYS.length);
 });
+
+const COUNT = { count: { by: 'count' } } as const;
+const LATER_STEPS: Record<string, (values: Stream<unknown>) => Stream<unknown>> = {
+  'tumbling window': (values) => values.window({ tumbling: { sizeMs: 10_000 } }).aggregate(COUNT),
+  'hopping window': (values) => values.window({ hopping: { sizeMs: 10_000, everyMs: 2000 } }).aggregate(COUNT),
+  session: (values) => values.window({ session: { gapMs: 3000 } }).aggregate(COUNT),
+  'sliding window': (values) => values.window({ sliding: { sizeMs: 10_000 } }).aggregate(COUNT),
+  join: (values) => withoutPartners(values, 5000),
+};
+
+function withoutPartners(values: Stream<unknown>, withinMs: number): Stream<unknown> {
+  const none = values.filter(() => false);
+  return values.join(none, { withinMs, unmatched: 'left' });
+}
+
+for (const [name, later] of Object.entries(LATER_STEPS)) {
+  t(`a ${name} gets what an earlier step holds during a growth, and what was late stays late`, async () => {
+    const use = definePipeline('steps', (from) => {
+      const values = from('in');
+      const only = (kind: string) => values.filter((value) => value === kind);
+      return later(withoutPartners(only('held'), 60_000).merge(only('direct'))).to('out');
+    });
+    const [behind = [], ahead = []] = [0, 1].map((one) => KEYS.filter((key) => partitionOfKey(key, 2) === one));
+    const at = (seconds: number, keys: readonly string[], data = 'held') =>
+      keys.map((key) => ({ id: `${key}${seconds}`, type: 't', partitionkey: key, time: second(seconds), data }));
+    const resultsAfter = async (growths: readonly number[], stepsMax = 0) => {
+      const partitions = await new Partitions({ use }).open(2);
+      partitions.feed([...at(100, behind), ...at(101, behind), ...at(112, behind)]);
+      partitions.feed([...at(1, ahead), ...at(140, ahead), ...at(201, ahead, 'ignored')]);
+      for (const bench of partitions.benches) partitions.tick(bench);
+      for (const to of growths) await partitions.grow(to, stepsMax);
+      partitions.feed([...at(125, ahead, 'direct'), ...at(202, KEYS)]);
+      // Each partition numbers the results of a sliding window itself.
+      return partitions
+        .finish()
+        .map((one) => one.replace(/\b(in|out)\d+/, '$1'))
+        .sort();
+    };
+    const expected = await resultsAfter([]);
+    assert.is(expected.filter((one) => one.includes('"late"')).length, ahead.length);
+    for (let stepsMax = 0; stepsMax < 60; stepsMax += 7) assert.equal(await resultsAfter([3], stepsMax), expected);
+    assert.equal(await resultsAfter([3, 5, 10]), expected);
+  });
+}
 
 t('of two clocks, a hold keeps back only what neither has released', () => {
   const [free, held] = [
