@@ -12,10 +12,11 @@
 import type { Delivery, Origin } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { InputLedger } from '../../../../core/events/groups/input-ledger.ts';
-import type { MergePosition } from '../../../../core/events/groups/merge-position.ts';
+import { type MergePosition, mergedOffsets } from '../../../../core/events/groups/merge-position.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { StoredInput } from '../../../../core/events/time/merge-order.ts';
 import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
+import { invariant } from '../../../../core/kit/assert.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import type { DemandedCopy } from '../../../compat/pipelines/demanded-copy.ts';
 import type {
@@ -88,7 +89,11 @@ export class Reading {
     }
     this.ledger.read = read;
     this.#bytes += bytes;
-    if (events.length === 0) return this.stored.saveSoon();
+    const last = events.at(-1);
+    if (last === undefined) return this.stored.saveSoon();
+    // Otherwise the next reading would bring it again.
+    const next = mergedOffsets(read, last.topic, last.topicId)[last.partition] ?? 0;
+    invariant(last.stored.offset < next, 'E610: the position after a batch is past its events', { next });
     this.#batches.push({ next: this.ledger.next, bytes });
     this.#onEvents();
   }

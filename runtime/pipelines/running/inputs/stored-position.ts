@@ -13,6 +13,7 @@ import { type MergePosition, mergePositionIn } from '../../../../core/events/gro
 import { inputsNote, readInputsNote } from '../../../../core/events/groups/position-note.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import { invariant } from '../../../../core/kit/assert.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { HeldOffsets } from '../../../events/shared/batch-commits.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -153,6 +154,8 @@ export class StoredPosition {
   #version: number | null;
   /** The position that the znode has, as JSON. */
   #saved: string;
+  /** How many events the last commit has covered. */
+  #count: number;
   #commits = 0;
   #isSavePlanned = false;
 
@@ -162,6 +165,7 @@ export class StoredPosition {
     this.#user = user;
     [this.#owner, this.#serial, this.#notesFrom, this.#version] = [owner, serial, notesFrom, version];
     this.#saved = JSON.stringify(settled);
+    this.#count = settled.count;
   }
 
   /**
@@ -191,6 +195,7 @@ export class StoredPosition {
     const commit = (): void => {
       this.#serial += 1;
       this.#commits += 1;
+      this.#count = position.count;
       onCommitted();
       if (this.#notesFrom !== undefined) this.saveSoon();
     };
@@ -260,6 +265,8 @@ export class StoredPosition {
   }
 
   #stamped(position: SettledPosition): SettledPosition & Stamp {
+    const counts = { before: this.#count, after: position.count };
+    invariant(counts.after >= counts.before, 'E611: a position never goes back behind a commit', counts);
     return { ...position, owner: this.#owner, serial: this.#serial + 1, notesFrom: this.#notesFrom };
   }
 
