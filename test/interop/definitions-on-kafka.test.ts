@@ -18,10 +18,12 @@ const t = suite('interop/definitions on kafka', { timeoutMs: 1_400_000 });
 const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.2']) };
 const PATIENCE = { withinMs: 180_000, everyMs: 500 };
 const EVERY_MS = 400;
-/** One of a definition that merges, and one of a definition that does not. Both only grow. */
+const WORKERS = ['a', 'b', 'c'];
+/** Of a definition that merges, of one that does not, and of one whose processes forward their values. All only grow. */
 const WATCHED = [
   ['regions', 'north'],
   ['totals', 'customer-1'],
+  ['newest', 'north'],
 ] as const;
 
 const broker = await startApacheKafka({ config: { 'log.initial.task.delay.ms': 3_600_000 } });
@@ -31,6 +33,7 @@ const sales = new Sales();
 const started: ShopProcess[] = [];
 /** Those that have to answer. */
 const live = new Map<string, ShopProcess>();
+const answered = new Set<string>();
 const wrongAnswers: string[] = [];
 
 t.after(async () => {
@@ -57,17 +60,15 @@ function leaving(name: string): ShopProcess {
 }
 
 /** No answer may be below what an earlier call of any process has seen, or above what was sent. */
-async function askEveryProcess(least: number[]): Promise<void> {
-  const before = [...least];
-  const ask = async (name: string, shop: ShopProcess, at: number): Promise<void> => {
-    const [table, key] = WATCHED[at] ?? WATCHED[0];
+async function ask(name: string, shop: ShopProcess, least: number[]): Promise<void> {
+  for (const [at, [table, key]] of WATCHED.entries()) {
+    const before = least[at] ?? 0;
     const answer = await shop.call('stateOf', table, key).catch(messageOf);
     const most = Number(valuesAfter(sales.sent)[table]?.[key]);
-    if (typeof answer === 'number' && answer >= (before[at] ?? 0) && answer <= most)
-      least[at] = Math.max(least[at] ?? 0, answer);
-    else if (live.get(name) === shop) wrongAnswers.push(`${name}: ${table} has ${answer}, after ${before[at]}`);
-  };
-  await Promise.all([...live].flatMap(([name, shop]) => WATCHED.map((_, at) => ask(name, shop, at))));
+    if (typeof answer === 'number' && answer >= before && answer <= most) least[at] = Math.max(least[at] ?? 0, answer);
+    else if (live.get(name) === shop) wrongAnswers.push(`${name}: ${table} has ${answer}, after ${before}`);
+  }
+  answered.add(name);
 }
 
 /** Sends sales and asks each process for as long as this lasts. Then all have to read the exact values. */
@@ -77,24 +78,46 @@ async function through(web: ShopProcess, happen: () => Promise<unknown>): Promis
     for (; !isOver; await pause(EVERY_MS)) await act();
   };
   const least = WATCHED.map(([table, key]) => Number(valuesAfter(sales.sent)[table]?.[key]));
-  const meanwhile = Promise.all([repeat(() => sales.send(web, 7)), repeat(() => askEveryProcess(least))]);
-  await Promise.all([happen().finally(() => (isOver = true)), meanwhile]);
+  // Each by itself, because a call to a frozen process waits.
+  const asking = [...WORKERS, 'web'].map((name) =>
+    repeat(async () => {
+      const shop = live.get(name);
+      if (shop !== undefined) await ask(name, shop, least);
+    }),
+  );
+  await Promise.all([happen().finally(() => (isOver = true)), repeat(() => sales.send(web, 7)), ...asking]);
   await sales.check(web, ...live.values());
   assert.equal(wrongAnswers, []);
 }
 
+/** Waits until this process reads newer values of each definition, and all live ones have answered. */
 async function untilWorking(shop: ShopProcess): Promise<void> {
-  const sent = sales.sent;
-  const hasHandled = async (): Promise<boolean> => {
-    const totals = Number(await shop.call('stateOf', 'regions', 'north'));
+  const values = valuesAfter(sales.sent + 40);
+  answered.clear();
+  const isWorking = async (): Promise<boolean> => {
+    for (const [table, key] of WATCHED)
+      assert.ok(Number(await shop.call('stateOf', table, key)) > Number(values[table]?.[key]), shop.output);
     const { notices = [] } = await shop.status();
-    return notices.length === 0 && totals > Number(valuesAfter(sent + 40).regions?.north);
+    assert.not.match(JSON.stringify(notices), /converting|older-workers/);
+    return [...live.keys()].every((name) => answered.has(name));
   };
-  await eventually(hasHandled, PATIENCE);
+  await eventually(isWorking, PATIENCE);
+}
+
+/** The worker that runs the definition which merges, and another one. Each also has partitions of the other definitions. */
+async function findMerging(): Promise<{ readonly name: string; readonly other: ShopProcess }> {
+  const handledBy = async (name: string) =>
+    (await live.get(name)?.status())?.pipelines.pipelines.find((one) => one.name === 'regions')?.handled;
+  const before = await Promise.all(WORKERS.map(handledBy));
+  const name = await eventually(async () => {
+    const now = await Promise.all(WORKERS.map(handledBy));
+    return WORKERS.find((_, at) => now[at] !== before[at]) ?? '';
+  }, PATIENCE);
+  return { name, other: live.get(name === 'a' ? 'b' : 'a') as ShopProcess };
 }
 
 t('results are exact, and every process answers stateOf all the while', async () => {
-  const [first] = await Promise.all(['a', 'b', 'c'].map((name) => start(name, 'old')));
+  const [first] = await Promise.all(WORKERS.map((name) => start(name, 'old')));
   const web = await start('web', 'old', { pipelines: false });
   await sales.check(web, ...live.values());
   await first?.call('setState', 'totals', 'by hand', { state: 1 });
@@ -116,18 +139,20 @@ t('results are exact, and every process answers stateOf all the while', async ()
   assert.equal(await Promise.all(byHand), [1, 2]);
 
   await through(web, async () => {
-    await leaving('a').kill();
-    await untilWorking(await start('a', 'new'));
+    const { name, other } = await findMerging();
+    await leaving(name).kill();
+    await untilWorking(other);
+    await untilWorking(await start(name, 'new'));
   });
 
   await through(web, async () => {
-    // The oldest has the most, and a web process asks it first.
-    const frozen = leaving('b');
+    const { name, other } = await findMerging();
+    const frozen = leaving(name);
     frozen.signal('SIGSTOP');
-    await untilWorking(live.get('c') as ShopProcess);
+    await untilWorking(other);
     frozen.signal('SIGCONT');
     await untilWorking(frozen);
-    live.set('b', frozen);
+    live.set(name, frozen);
   });
 
   const grow = ['events', 'grow', 'sales', '--partitions', '6', '--pid', String(live.get('c')?.pid)];
