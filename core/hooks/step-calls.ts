@@ -5,6 +5,7 @@
  *     event ──prepare──▶ steps without state ⇄ calls ──▶ prepared ──in its batch──▶ the other steps
  */
 
+import type { Delivery } from '../events/contracts.ts';
 import type { CloudEvent } from '../events/envelope/envelope.ts';
 import type { EventRetryPolicy } from '../events/scheduling/poison.ts';
 
@@ -32,6 +33,7 @@ export interface ValueCall<Result> {
 export interface PrepareScope {
   readonly topic: string;
   readonly nowMs: number;
+  readonly delivery: Delivery;
   /** Rejects once the call has failed for good, or its event is no longer wanted. */
   call<Result>(call: ValueCall<Result>): Promise<Result>;
 }
@@ -42,10 +44,14 @@ export interface Prepared {
   readonly bytes: number;
   /** Set if a step has failed. The definition throws that when it gets the event. */
   readonly failure?: { readonly error: unknown };
+  /** Frees it on its worker thread. */
+  release?(): void;
 }
 
 export interface StepCalls {
   readonly steps: readonly CallingStep[];
+  /** With worker threads: how many events are in the steps before, between or after their calls. */
+  readonly inSteps?: number;
   /** Never rejects. */
   prepare(event: CloudEvent, scope: PrepareScope): Promise<Prepared>;
 }

@@ -187,6 +187,8 @@ export interface StepContext {
   readonly newFormat?: ((feature: string) => () => boolean) | undefined;
   /** @internal For `lookup`, during `apply`. It counts once the event is committed. */
   readonly onMissingRow?: () => void;
+  /** @internal On a worker thread: runs the steps behind a result. @throws instead, if that result has ended earlier threads */
+  readonly aroundResult?: ((name: string, release: () => void) => void) | undefined;
   /** @internal For operators. */
   readonly followNotices?: FollowNotices | undefined;
   /** @internal For operators: a pipeline that mixes the order of their input, by giving new keys to the events of several partitions. */
@@ -809,6 +811,9 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly keepsValues?: boolean;
   /** @internal For operators: the tables of its outputs with `kept`. The unnamed one is ''. */
   readonly keptTables?: readonly { readonly name: string; readonly hasHistory: boolean }[];
+  /** @internal For a definition: its option `threads`, and what another thread's definition must have too. */
+  readonly stepThreads?: number | undefined;
+  readonly stepLines?: readonly string[];
   /** @internal For operators: see `ChangeEffects`. */
   readonly changeEffects?: Readonly<Record<string, string | null>> | undefined;
   /** For propagators: see `PropagatorDefinition.inMemory`. */

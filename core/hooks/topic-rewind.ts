@@ -38,7 +38,7 @@ export interface TopicRewind {
 /** Null if it is unknown. A `merge` stores its events again in each round, and notes the first time in them. */
 export function firstStoredMs(
   stored: StoredEvent & Pick<Delivery, 'event' | 'origin'>,
-  rewind: TopicRewind | undefined,
+  rewind: Pick<TopicRewind, 'storedMsOf'> | undefined,
 ): number | null {
   if (stored.origin !== undefined) return stored.origin.storedMs ?? null;
   const { firststored, reprocessround } = stored.event;

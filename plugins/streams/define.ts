@@ -9,7 +9,9 @@ import { idFlowOf } from './ids.ts';
 import { inputsRecipe } from './inputs.ts';
 import { kindOf } from './kinds.ts';
 import { operatorOf } from './operator.ts';
-import type { DefinedPipeline, From, KeptIn, Other, PipelineDefinition, Tables } from './types.ts';
+import type { DefinedPipeline, From, KeptIn, Other, PipelineDefinition, PipelineOptions, Tables } from './types.ts';
+
+const THREADS_MAX = 64;
 
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
 type Built = Other | readonly Other[] | void;
@@ -30,10 +32,17 @@ type Built = Other | readonly Other[] | void;
 export function definePipeline<Streams extends Built>(
   name: string,
   build: (from: From) => Streams,
+  options?: PipelineOptions,
 ): DefinedPipeline<KeptIn<Streams>> {
   if (typeof name !== 'string' || !/^\w[\w.-]*$/.test(name) || typeof build !== 'function')
     throw new TypeError('definePipeline: expected a name of letters, digits and . _ -, and a function');
+  const { threads, file } = options ?? {};
+  if (threads !== undefined && !(Number.isInteger(threads) && threads >= 0 && threads <= THREADS_MAX))
+    throw new TypeError(
+      `pipeline ${name}: expected a whole number from 0 to ${THREADS_MAX} as threads, found ${JSON.stringify(threads)}`,
+    );
   const graph = checkedGraph(name, build);
+  const steps = describeSteps(graph);
   const { inputs, isMerged, keeps, nodes } = graph;
   const flow = flowOf(graph);
   const outputs = [...new Set(flow.outputs?.flatMap(({ topic }) => topic ?? []))];
@@ -47,7 +56,8 @@ export function definePipeline<Streams extends Built>(
         `pipeline ${name} has no keep with the name ${table} (names: ${names.join(', ') || 'none'})`,
       );
     },
-    outline: { inputs, outputs, isMerged, keeps, steps: describeSteps(graph) },
+    outline: { inputs, outputs, isMerged, keeps, steps },
+    ...(file !== undefined && { handlerFile: String(file) }),
     functions: nodes.map(({ checksums }) => checksums[1]),
     apply({ hooks }) {
       hooks.operator.for(name).tap(() => ({
@@ -55,6 +65,8 @@ export function definePipeline<Streams extends Built>(
         storedName: STEPS_OPERATOR,
         keepsValues: true,
         keptTables: tables,
+        stepThreads: threads,
+        stepLines: steps,
         stateless: graph.clock === null,
         flow: () => flow,
         create: (_, context) => operatorOf(graph, context),

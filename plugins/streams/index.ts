@@ -12,6 +12,7 @@ export type {
   KeepOptions,
   NamedTable,
   PipelineDefinition,
+  PipelineOptions,
   ProcessResult,
   ReversibleRule,
   SlidingResult,

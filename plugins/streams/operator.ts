@@ -54,6 +54,7 @@ class Steps implements InnerSteps {
   readonly calls: Operator['calls'];
   readonly #graph: Graph;
   readonly #pipeline: string;
+  readonly #aroundResult: StepContext['aroundResult'];
   readonly #steps: readonly RunningStep[];
   readonly #states: StepStates;
   readonly #clock: EventClock | null;
@@ -68,6 +69,7 @@ class Steps implements InnerSteps {
     this.outlines = outlinesOf(graph);
     this.counts = new StepCounts(nodes.length);
     this.#graph = graph;
+    this.#aroundResult = context.aroundResult;
     this.#pipeline = context.pipeline;
     this.#isTest = context.clock.isVirtual === true;
     this.#steps = nodes.map((node) => ({
@@ -148,7 +150,15 @@ class Steps implements InnerSteps {
   #begin(scope: OperatorScope): Pass {
     const states = this.#clock === null ? [] : this.#statesIn(scope.state);
     const watermarkMs = this.#watermarkMs(scope.state);
-    return new Pass({ pipeline: this.#pipeline, steps: this.#steps, counts: this.counts, scope, states, watermarkMs });
+    return new Pass({
+      pipeline: this.#pipeline,
+      steps: this.#steps,
+      counts: this.counts,
+      aroundResult: this.#aroundResult,
+      scope,
+      states,
+      watermarkMs,
+    });
   }
 
   #statesIn(table: StateStore): readonly StepState[] {

@@ -12,6 +12,7 @@ import {
   messageOf,
   type OperatorOutput,
   type OperatorScope,
+  type StepContext,
   type UnavailableError,
 } from 'threadkeeper/plugin';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
@@ -112,12 +113,18 @@ function discardIn({ at, name }: Node, discard: Discard, isOfResult: boolean): D
   return { ...discard, step: at, isOfResult, detail: `step ${name}: ${discard.detail}` };
 }
 
+/** It is the same each time that the step makes this result. */
+function nameOf({ name }: Node, { key, timeMs, id }: Item): string {
+  return `${name} ${timeMs} ${id} ${key}`;
+}
+
 interface PassParts {
   readonly pipeline: string;
   readonly steps: readonly RunningStep[];
   readonly states: readonly StepState[];
   readonly scope: OperatorScope;
   readonly counts: StepCounts;
+  readonly aroundResult: StepContext['aroundResult'];
   /** The definition's time before this pass. */
   readonly watermarkMs: number;
 }
@@ -263,14 +270,16 @@ export class Pass {
 
   /** A result comes from the state, so failing the event at hand would only leave it for the next one. It fails by itself. */
   #attempt(running: RunningStep, result: Result): void {
-    const { scope, pipeline, counts } = this.#parts;
+    const { scope, pipeline, counts, aroundResult } = this.#parts;
     const counted = counts.savepoint();
     const savepoint = scope.state.savepoint?.();
     const { length } = this.outputs;
     const wasInResult = this.#isInResult;
     this.#isInResult = true;
     try {
-      this.release(running, { ...result, item: withOwnValue(result.item) });
+      const own = { ...result, item: withOwnValue(result.item) };
+      if (aroundResult === undefined) this.release(running, own);
+      else aroundResult(nameOf(running.node, own.item), () => this.release(running, own));
       if (this.#changed() > CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} changes of the state at once`);
       scope.checkResult?.(`step ${running.node.name}`, result.item.key, this.outputs.slice(length));
     } catch (error) {

@@ -451,3 +451,11 @@ export interface PipelineDefinition<Kept = unknown> extends Plugin {
   /** Only for the compiler. */
   readonly '~kept'?: Kept;
 }
+
+/** Where the steps of a definition run. */
+export interface PipelineOptions {
+  /** How many worker threads share its partitions. Default 0: the app's thread runs its steps. Its entry in `pipelines` overrides this. */
+  readonly threads?: number | undefined;
+  /** `import.meta.url` of the module that exports the definition. Threads need it, unless the rc file lists that module by its path. */
+  readonly file?: string | URL | undefined;
+}

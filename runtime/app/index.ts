@@ -9,7 +9,13 @@
 
 export type { DeadLetter } from '../../core/events/contracts.ts';
 export type { EntriesOptions, Entry } from '../../core/events/entries/entries.ts';
-export type { CallCounts, PartitionTime, StateSize, StepStatus } from '../../core/events/operators/stream-status.ts';
+export type {
+  CallCounts,
+  PartitionTime,
+  StateSize,
+  StepStatus,
+  ThreadStatus,
+} from '../../core/events/operators/stream-status.ts';
 
 // These capture the async context and `Math.random`. Later, they could get those of a request or a test.
 import '../kit/empty-context.ts';

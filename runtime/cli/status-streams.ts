@@ -1,15 +1,35 @@
 /** The part of `threadkeeper status` for a pipeline with operators: a table of its steps, and one of its event time. */
 
-import type { CallCounts, PartitionTime, StateSize, StepStatus } from '../../core/events/operators/stream-status.ts';
+import type {
+  CallCounts,
+  PartitionTime,
+  StateSize,
+  StepStatus,
+  ThreadStatus,
+} from '../../core/events/operators/stream-status.ts';
 import type { Stream } from '../app/services/health/stream-flows.ts';
 import { formatTable } from './base/printing.ts';
 
 const TIMES_MAX = 12;
 
-export function formatStream({ name, steps, eventTime = [] }: Stream & { readonly name: string }): readonly string[] {
+export function formatStream({
+  name,
+  steps,
+  eventTime = [],
+  threads = [],
+}: Stream & { readonly name: string }): readonly string[] {
   if (steps === undefined) return [];
   const heads = [`steps of ${name}`, 'in', 'out', 'discarded', 'state'];
-  return ['', formatTable(heads, steps.map(stepRow)), ...formatTimes(name, eventTime)];
+  return ['', formatTable(heads, steps.map(stepRow)), ...formatThreads(name, threads), ...formatTimes(name, eventTime)];
+}
+
+function formatThreads(name: string, threads: readonly ThreadStatus[]): readonly string[] {
+  const rows = threads.map(({ thread, partitions, busyMs }) => [
+    `thread ${thread}`,
+    partitions.join(', ') || '-',
+    `${(busyMs / 1000).toFixed(1)} s`,
+  ]);
+  return rows.length === 0 ? [] : ['', formatTable([`threads of ${name}`, 'partitions', 'busy'], rows)];
 }
 
 function stepRow(step: StepStatus, at: number, all: readonly StepStatus[]): readonly string[] {

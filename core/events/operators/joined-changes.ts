@@ -24,6 +24,15 @@ export interface RecordStamp {
   readonly time: string;
 }
 
+/** A value that another thread has encoded. Most are replaced before their commit, and are never parsed. */
+export class EntryText {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
 export class JoinedChanges {
   /** By the beginning that the keys of their records share. */
   readonly #tables = new Map<string, JoinedTable>();
@@ -49,7 +58,8 @@ export class JoinedChanges {
   records(stamp: RecordStamp | null, nextId: (partition: number) => string): CloudEvent[] {
     const records: CloudEvent[] = [];
     for (const [lead, { partition, changes }] of this.#tables) {
-      for (const { key, value: data } of changes.values()) {
+      for (const { key, value } of changes.values()) {
+        const data: unknown = value instanceof EntryText ? JSON.parse(value.text) : value;
         const [id, partitionkey] = [nextId(partition), `${lead}${JSON.stringify(key)}]`];
         records.push(stamp === null ? shortEntry(id, partitionkey, data) : fullEntry(stamp, id, partitionkey, data));
       }

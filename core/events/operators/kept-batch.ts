@@ -113,6 +113,16 @@ export class KeptBatch {
     return encoded;
   }
 
+  /** The records that `encode` will check. It changes nothing. */
+  texts(): readonly (readonly [storedKey: string, text: string | null])[] {
+    const texts: [string, string | null][] = [];
+    const [chars, failures] = [this.chars, this.failed.length];
+    this.encode((storedKey, text) => texts.push([storedKey, text]), '');
+    this.chars = chars;
+    this.failed.length = failures;
+    return texts;
+  }
+
   #setWindow(storedKey: string, name: string, candidate: Candidate | null, { partition: from }: KeptOutput): void {
     const windows = this.#windows.get(storedKey) ?? { from, byName: new Map<string, Candidate | null>() };
     this.records += Number(!windows.byName.has(name));

@@ -9,13 +9,21 @@ import type { ChangedTable } from './joined-changes.ts';
 import { Doubts } from './kept-snapshots.ts';
 import type { LoggedChange } from './state-log.ts';
 import { type Savepoint, StateTable, type TableOptions } from './state-table.ts';
+import { bytesOf } from './state-values.ts';
 
 const NAMES_AT_ONCE = 256;
+const PAGE = { entriesMax: 2000, bytesMax: 1 << 20 };
 
 /** Entries are ordered by the position of their operator, and then by their key. */
 export interface EntryPlace {
   readonly table: number;
   readonly key: string;
+}
+
+export interface EntryPage {
+  readonly entries: readonly LoggedChange[];
+  /** Null after the last one. */
+  readonly next: EntryPlace | null;
 }
 
 export class PartitionState {
@@ -133,6 +141,18 @@ export class PartitionState {
             { partition, operator, key, value: table.peek(key) },
           ];
     }
+  }
+
+  /** The first of those, at most `max`. Null if they are on another thread, which sends them with its next batch. */
+  pageFrom(from: EntryPlace, max: number): EntryPage | null {
+    const entries: LoggedChange[] = [];
+    let bytes = 0;
+    for (const [place, entry] of this.entriesFrom(from)) {
+      if (entries.length >= Math.min(max, PAGE.entriesMax) || bytes >= PAGE.bytesMax) return { entries, next: place };
+      entries.push(entry);
+      bytes += bytesOf(entry.value);
+    }
+    return { entries, next: null };
   }
 
   /** See `StateTable.seal`. */

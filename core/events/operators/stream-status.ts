@@ -79,3 +79,12 @@ export interface PartitionTime {
   /** The same as a sentence, such as `pipeline convert is paused, and has events left`. */
   readonly cause: string | null;
 }
+
+/** A worker thread that runs steps of a definition. */
+export interface ThreadStatus {
+  /** Its number in its process, from 1. Definitions share the threads, and one that is replaced keeps its number. */
+  readonly thread: number;
+  readonly partitions: readonly number[];
+  /** How long it has run this definition's batches and ticks, since the start or the last reload. */
+  readonly busyMs: number;
+}

@@ -33,6 +33,8 @@ export interface PipelineShape {
   readonly overflow: string;
   readonly overflowMax: number;
   readonly overflowBytesMax?: number;
+  readonly threads?: number;
+  readonly stepTimeoutMs?: number;
 }
 
 export interface FlowShape {

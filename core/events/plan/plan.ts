@@ -87,7 +87,7 @@ export function codeOf(use: string): string {
 }
 
 const SOURCE_KEYS = ['generator', 'overflow', 'overflowMax', 'overflowBytesMax'] as const;
-const SINK_KEYS = ['operators', 'to', 'handler', 'handling', 'inFlightMax'] as const;
+const SINK_KEYS = ['operators', 'to', 'handler', 'handling', 'inFlightMax', 'threads', 'stepTimeoutMs'] as const;
 /** The keys of a sink that change in place. */
 const LIMIT_KEY = /^handler\.(concurrency|limits)\b/;
 

@@ -51,7 +51,7 @@ export abstract class EventRange implements Delivery {
 }
 
 /** For a subscription that has delivered the events one by one. */
-class DeliveredRange extends EventRange {
+export class DeliveredRange extends EventRange {
   readonly #deliveries: readonly Delivery[];
 
   constructor(deliveries: readonly Delivery[]) {

@@ -118,6 +118,11 @@ export const NOTICE_KINDS = {
       "If that key never pauses, as a monitor or a crawler, filter it out before the window. Or remove time: 'start', so that later steps don't wait.",
     isLogged: 'once',
   },
+  'idle-threads': {
+    label: 'Idle threads',
+    advice: 'If the pipeline is fast enough as it is, lower threads.',
+    isLogged: 'once',
+  },
   'dedupe-forgets': {
     label: 'Ids forgotten early',
     advice: 'Raise dedupeCount and restart, give the topic more partitions, or lower dedupeMs.',

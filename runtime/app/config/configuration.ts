@@ -146,7 +146,17 @@ export interface TopicEntry
 export interface PipelineSettings
   extends Pick<ValuesOf<Pipeline>, 'name' | 'topic'>,
     Loose<
-      Pick<ValuesOf<Pipeline>, 'formerly' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax'>
+      Pick<
+        ValuesOf<Pipeline>,
+        | 'formerly'
+        | 'to'
+        | 'inFlightMax'
+        | 'overflow'
+        | 'overflowMax'
+        | 'overflowBytesMax'
+        | 'threads'
+        | 'stepTimeoutMs'
+      >
     >,
     Key<Pipeline, 'generator', GeneratorStep | null>,
     Key<Pipeline, 'propagator', Step>,

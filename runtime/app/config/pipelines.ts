@@ -228,9 +228,11 @@ function completePipeline(given: PipelineValues, propagator: StepConfig): Pipeli
   const operators = (given.operators ?? []).map((operator) => stepOf(operator) ?? NO_STEP);
   const batchMax = operators.length === 0 ? {} : { batchMax: OPERATOR_BATCH_MAX };
   const handler = handlerOf(given, batchMax);
-  const values = complete(PIPELINE_SETTINGS, given);
+  const { threads, stepTimeoutMs, ...values } = complete(PIPELINE_SETTINGS, given);
   return {
     ...values,
+    ...(threads !== undefined && { threads }),
+    ...(stepTimeoutMs !== undefined && { stepTimeoutMs }),
     // The catalog has the last word, if there is one.
     storedName: values.formerly ?? values.name,
     formerNames: values.formerly === null ? [] : [values.formerly],

@@ -5,7 +5,7 @@
 
 import { keepTopicsOf } from '../../../core/compat/keep-names.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
-import type { Operator, OperatorOutput } from '../../../core/hooks/operator.ts';
+import type { Operator } from '../../../core/hooks/operator.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { WatchZnode } from '../../../core/hooks/tree-access.ts';
 import type { Seams } from '../../events/shared/seams.ts';
@@ -15,6 +15,7 @@ import type { CheckedConfig, CheckedPipeline, CheckedTopic } from '../../pipelin
 import { HandlerWatches } from '../../pipelines/base/handler/watches.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 import { keepTopicOf } from './keep-topic-settings.ts';
+import { copyingKept } from './kept-copies.ts';
 import { TRACING } from './merged-topic.ts';
 
 interface Services {
@@ -83,14 +84,7 @@ export class KeepTopics {
   /** Sends the operator's kept values to the topic too, while something reads that. */
   copying({ config }: CheckedPipeline, operator: Operator): Operator {
     const [topic] = keepTopicsOf([config]);
-    if (topic === undefined) return operator;
-    const copied = (outputs: Iterable<OperatorOutput>) =>
-      this.names.has(topic) ? Array.from(outputs, (one) => copyFor(topic, one)) : outputs;
-    return {
-      ...operator,
-      apply: (event, scope) => copied(operator.apply(event, scope)),
-      tick: (scope) => copied(operator.tick?.(scope) ?? []),
-    };
+    return topic === undefined ? operator : copyingKept(operator, topic, () => this.names.has(topic));
   }
 
   /** For a reader of what this process writes, so no other needs to know. */
@@ -136,12 +130,6 @@ export class KeepTopics {
     if (groups.every((group) => group === name) && !this.#demanded.has(name))
       await updateJson({ znodes, path: readMarkPath(name), time, signal }, () => false);
   }
-}
-
-function copyFor(topic: string, output: OperatorOutput): OperatorOutput {
-  if (output.kept?.table !== '') return output;
-  const { streamresume: _, ...event } = output.kept.toEvent();
-  return { ...output, topic, event: event as OperatorOutput['event'] };
 }
 
 /** It holds `true` while the topic may have a stored group. */

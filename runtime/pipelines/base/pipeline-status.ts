@@ -1,6 +1,6 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
-import type { PartitionTime, StepStatus } from '../../../core/events/operators/stream-status.ts';
+import type { PartitionTime, StepStatus, ThreadStatus } from '../../../core/events/operators/stream-status.ts';
 import type { CallProgress } from '../../../core/events/progress/call-ends.ts';
 import { RECENT_MS, type RecentFailures } from '../../../core/events/progress/recent-outcomes.ts';
 import type { RetentionLoss } from '../../../core/events/progress/removed-offsets.ts';
@@ -235,6 +235,8 @@ export interface PipelineStatus extends SinkStatus {
   readonly steps?: readonly StepStatus[];
   /** For each partition that this process has loaded. Absent without `window`, `join`, or a definition with state. */
   readonly eventTime?: readonly PartitionTime[];
+  /** The worker threads that run its steps in this process. Absent unless it is a definition with `threads`. */
+  readonly threads?: readonly ThreadStatus[];
   /** In the entry `<name>.handler` of a definition with `keep`: the name of that definition, which does the work. */
   readonly partOf?: string;
   /** Poison events dropped without a dead letter. */
@@ -250,7 +252,7 @@ export interface PipelineStatus extends SinkStatus {
   /** The number of finished handler calls, and their total duration. */
   readonly calls: number;
   readonly callsMs: number;
-  /** Handler threads that exited and were replaced. */
+  /** Threads of its handler or its steps that exited and were replaced. */
   readonly threadRestarts: number;
   /** @internal Where processes share a topic: the partitions that `work` covers, and all. It has a `loadedShare` until it may take some. */
   readonly partitions?: { readonly own: number; readonly all: number; readonly loadedShare?: number };

@@ -3,7 +3,7 @@
 import type { CallCounts, StateSize, StepStatus } from '../../../../core/events/operators/stream-status.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 
-export type Stream = Pick<PipelineStatus, 'steps' | 'eventTime' | 'discarded' | 'partOf'>;
+export type Stream = Pick<PipelineStatus, 'steps' | 'eventTime' | 'threads' | 'discarded' | 'partOf'>;
 
 /** During a deploy, the processes may have different steps. Those of the first one count. @param flows  one pipeline in all processes */
 export function combineStreams(flows: readonly Stream[]): Stream {
@@ -16,6 +16,9 @@ export function combineStreams(flows: readonly Stream[]): Stream {
     steps: steps.map((step) => all.filter(({ name }) => name === step.name).reduce(addSteps)),
     discarded: flows.map(({ discarded = {} }) => discarded).reduce(addCauses),
     ...(flows.some(({ eventTime }) => eventTime !== undefined) && { eventTime: times }),
+    ...(flows.some(({ threads }) => threads !== undefined) && {
+      threads: flows.flatMap(({ threads = [] }) => threads),
+    }),
   };
 }
 

@@ -6,6 +6,7 @@ import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts'
 import { ControlDownError, type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { guardOutput, keepOutputFlowing } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
+import { threadEntryOf } from '../../../kit/thread-entry.ts';
 import { wholeProcess } from '../../../kit/whole-process.ts';
 import type { PortClient } from '../../calls/link/port-client.ts';
 import { acceptCallPorts } from './call-ports.ts';
@@ -94,7 +95,7 @@ export class ThreadHandle {
 
 function startWorker(data: Omit<ThreadData, 'isAppThread' | 'argv' | 'release'>): Worker {
   const facts = { isAppThread: true, argv: process.argv, release: import.meta.packDigest } as const;
-  const worker = new Worker(entryOfThread(), {
+  const worker = new Worker(threadEntryOf(new URL('./app-thread.js', import.meta.url)), {
     name: 'app',
     workerData: { ...data, ...facts } satisfies ThreadData,
     transferList: [data.threadCalls, data.mainCalls, data.callPorts, data.halt.port],
@@ -105,13 +106,6 @@ function startWorker(data: Omit<ThreadData, 'isAppThread' | 'argv' | 'release'>)
   guardOutput('stderr');
   worker.stdout.once('data', () => guardOutput('stdout'));
   return keepOutputFlowing(worker);
-}
-
-/** A thread inherits the process's flags, and with `--input-type`, Node.js refuses a file as its entry. */
-function entryOfThread(): URL {
-  const file = new URL('./app-thread.js', import.meta.url);
-  if (!process.execArgv.some((flag) => flag.startsWith('--input-type'))) return file;
-  return new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(file)};`)}`);
 }
 
 export function describeDeath(cause: unknown): string {

@@ -8,6 +8,7 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { StepFlow } from '../../../../core/events/plan/step-flow.ts';
 import type { KeptTableOutline } from '../../../../core/events/state/kept-values.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
@@ -41,6 +42,7 @@ import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { acknowledgeProblems, mergeProblems } from './generator-problems.ts';
 import { configuredOf, withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
+import { isImportable } from './inline-plugin.ts';
 import {
   type Config,
   FILL_SECRETS,
@@ -79,6 +81,11 @@ export interface CheckedPipeline {
 /** The tables of a definition's `keep`. */
 export function keptTablesOf({ operators }: Pick<CheckedPipeline, 'operators'>): readonly KeptTableOutline[] {
   return operators[0]?.recipe.keptTables ?? [];
+}
+
+/** How many worker threads a definition has asked for. Its entry in the configuration wins. */
+export function stepThreadsOf({ config, operators }: Pick<CheckedPipeline, 'config' | 'operators'>): number {
+  return config.threads ?? operators[0]?.recipe.stepThreads ?? 0;
 }
 
 /** Whether programs can read the state of its keys. */
@@ -244,9 +251,23 @@ async function checkPipeline(
     settings === null && source === pipeline.generator ? pipeline : { ...pipeline, ...settings, generator: source };
   if (propagator === null) return null;
   const whole = { config: applied, generator: own?.step ?? generator, propagator, operators, handler };
-  for (const problem of generator === null ? [] : acknowledgeProblems(whole))
+  for (const problem of [...(generator === null ? [] : acknowledgeProblems(whole)), ...threadProblems(whole)])
     problems.push({ ...problem, origin: options.origin, key: `${key}.${problem.key}` });
   return whole;
+}
+
+function threadProblems(pipeline: CheckedPipeline): readonly Omit<ConfigProblem, 'origin'>[] {
+  const { config } = pipeline;
+  if (definedSteps(config) === null) {
+    const expected =
+      'nothing, because only a pipeline from definePipeline has it. A handler has handler.threads and handler.timeoutMs';
+    const keys = (['threads', 'stepTimeoutMs'] as const).filter((key) => config[key] !== undefined);
+    return keys.map((key) => ({ key, expected, found: String(config[key]) }));
+  }
+  const threads = stepThreadsOf(pipeline);
+  if (threads === 0 || config.operators.every(isImportable)) return [];
+  const expected = `0, because no thread can import ${config.name}: pass { file: import.meta.url } to definePipeline, and export the definition`;
+  return [{ key: 'threads', expected, found: String(threads) }];
 }
 
 /** @throws ConfigError */

@@ -159,6 +159,10 @@ export const PIPELINE_SETTINGS = {
   handler: optional(step(HANDLER_SETTINGS)),
   /** Batching and failure settings, for operators without a handler. */
   handling: derived(written(HANDLING_SETTINGS)),
+  /** For a pipeline from `definePipeline`: how many worker threads share its partitions. 0: its steps run on the app's thread. Default: that of its definition, or else 0. */
+  threads: derived(number({ min: 0, max: 64, whole: true })),
+  /** With `threads`: a thread is replaced if one event or result blocks it for this long. Default: 30000. */
+  stepTimeoutMs: derived(number({ min: 500, max: 2 ** 31 - 1, whole: true })),
   /**
    * Maximum events that are delivered but not yet committed. `null`: 4 per concurrent call, or twice `batchMax` with `batchWaitMs`;
    * at least 1024 and at most 25000, or 4096 for operators without a handler, and more for a definition's backlog.
@@ -273,6 +277,9 @@ export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>,
   readonly handler: HandlerConfig | null;
   /** The handler's settings or, for operators without a handler, the configuration's `handling`. */
   readonly handling: HandlingConfig;
+  /** Only for a definition, and absent unless they are set. */
+  readonly threads?: number;
+  readonly stepTimeoutMs?: number;
 }
 
 /** Gives the pipelines their stored names. The topic between operators and their handler has one too, and so has a definition's merged one. @param names  by name */

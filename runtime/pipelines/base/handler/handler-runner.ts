@@ -108,7 +108,7 @@ export interface RunnerCalls {
   countPrepared(first: PendingEvent, max: number): number;
 }
 
-export type StreamReport = Pick<PipelineStatus, 'steps' | 'eventTime'>;
+export type StreamReport = Pick<PipelineStatus, 'steps' | 'eventTime' | 'threads'>;
 
 /** What a runner's report needs to know of the rest of its pipeline. */
 export interface StreamFacts {

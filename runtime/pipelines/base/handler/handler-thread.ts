@@ -39,6 +39,7 @@ import type { PluginSource } from '../plugins/plugin-code.ts';
 import { PluginLoader } from '../plugins/plugin-loader.ts';
 import { type LoadedHandler, unitOf } from './call-handler.ts';
 import { joinTexts, unflatten } from './flat-deliveries.ts';
+import { checkRelease } from './release.ts';
 import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
 import { Slots } from './slots.ts';
 import { HandlerWatches, relayedZnodes } from './watches.ts';
@@ -90,9 +91,6 @@ export type ThreadMessage =
   /** The handler's `close` has ended. */
   | { readonly type: 'closed'; readonly failure: Failure | null };
 
-/** Tells one build of our code from another. Unpacked modules are for debugging, and have no digest. */
-export const RELEASE = import.meta.packDigest ?? 'unpacked';
-
 /** Lines that are kept between two reports; the rest is counted. */
 const LOG_LINES_MAX = 1000;
 const TRIM_MS = 1000;
@@ -134,12 +132,6 @@ export async function tryLoad({ origin, port, release }: Omit<HandlerTask, 'memo
 
 /** A task that ends as soon as the thread has loaded this module. */
 export function ping(): void {}
-
-/** A new thread reads our files as they are now. Another release would misread the main thread's messages. */
-function checkRelease(ofMainThread: string): void {
-  if (ofMainThread !== RELEASE)
-    throw new Error('another release of Threadkeeper was installed while this process ran: restart the process');
-}
 
 interface HandlerThreadParts {
   readonly enter: EnterContexts | null;

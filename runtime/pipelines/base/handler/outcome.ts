@@ -37,6 +37,8 @@ export interface OperatorBatch {
   /** Their state, which is committed or rolled back with the result. */
   readonly staged?: StagedState;
   readonly changes?: BatchChanges;
+  /** From a worker thread, which has decoded the events: their times. NaN stands for none. */
+  readonly inputTimes?: Float64Array | undefined;
   /** The values of `keep`. */
   readonly kept?: KeptChanges | undefined;
   /** Those of its events that an operator has thrown on. `letters` and `skipped` include them. */

@@ -29,6 +29,10 @@ export class FormatGate {
     this.#seams = seams;
   }
 
+  get isRaised(): boolean {
+    return this.#isRaised;
+  }
+
   /** See `StepContext.newFormat`. */
   readonly ask = (feature: string): (() => boolean) => {
     this.#feature = feature;

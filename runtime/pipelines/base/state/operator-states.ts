@@ -17,12 +17,12 @@ import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { reportToTests } from '../../../kit/test-checks.ts';
-import { threadBudget } from '../../../kit/thread-memory.ts';
 import type { LargeState } from '../pipeline-status.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
-import { PartitionCopy, type TablesOptions } from './partition-copy.ts';
+import { type LoadedCopy, largeStateOf, PartitionCopy, type TablesOptions } from './partition-copy.ts';
 import type { PipelineStore } from './pipeline-store.ts';
 import { Checkpoints, type LoggedChanges } from './table-checkpoints.ts';
+import { type TableHost, ThreadLostError } from './table-host.ts';
 import { tableMemory } from './table-memory.ts';
 import { describeRestores, openCopy, Restore, type RestoreOptions, restoreAll } from './table-restore.ts';
 
@@ -36,6 +36,8 @@ interface OperatorStatesOptions extends TablesOptions {
   readonly isLoaded: (partition: number) => boolean;
   /** Its topic is the change log. Null: the state is kept in memory only. */
   readonly store: PipelineStore | null;
+  /** Default: the tables are on this thread. */
+  readonly host?: TableHost | undefined;
 }
 
 interface Slot {
@@ -43,7 +45,7 @@ interface Slot {
   /** Null: the partition was not assigned to this member, so a transaction with this state will be refused. */
   readonly assignment: number | null;
   /** Null while it is restored. */
-  copy: PartitionCopy | null;
+  copy: LoadedCopy | null;
   restore: Restore | null;
   /** Null if it is ready. Never rejects. */
   wait: Promise<void> | null;
@@ -73,6 +75,8 @@ export class OperatorStates {
   readonly #stopListening: () => void;
   /** Why no partition may continue, until these states are closed. */
   #held: { readonly problem: string; readonly wait: Promise<void> } | null = null;
+  /** Where the next partitions are loaded. */
+  #host: TableHost | undefined;
   #hasWarned = false;
   #closed: Promise<void> | null = null;
 
@@ -80,6 +84,7 @@ export class OperatorStates {
     const { store, seams, subscription } = options;
     const { signal } = this.#closing;
     this.#options = options;
+    this.#host = options.host;
     this.#restoring = store && { ...options, ...store.place, topic: store.topic, signal };
     this.#checkpoints = store && new Checkpoints({ store, copies: () => this.#copies, tables: options, seams, signal });
     this.#stopListening = store === null ? () => {} : subscription.onAssigned(() => this.#pauseUnready());
@@ -90,8 +95,16 @@ export class OperatorStates {
     return this.#closing.signal.aborted;
   }
 
-  get #copies(): readonly PartitionCopy[] {
+  get #copies(): readonly LoadedCopy[] {
     return [...this.#slots.values()].flatMap(({ copy }) => copy ?? []);
+  }
+
+  get #ownCopies(): readonly PartitionCopy[] {
+    return this.#copies.filter((copy) => copy instanceof PartitionCopy);
+  }
+
+  get isOnThreads(): boolean {
+    return this.#options.host !== undefined;
   }
 
   /** A test's clock would run on while events wait outside the runner. */
@@ -133,6 +146,11 @@ export class OperatorStates {
     return states;
   }
 
+  /** False once the state is dropped. */
+  has(state: PartitionState): boolean {
+    return this.#slots.get(state.partition)?.copy?.state === state;
+  }
+
   /** @returns what the events of this partition have to wait for. It never rejects */
   waitFor(partition: number): Promise<void> | null {
     if (this.#held !== null) return this.#held.wait;
@@ -154,8 +172,12 @@ export class OperatorStates {
     return this.#held?.problem ?? null;
   }
 
-  /** Loads all partitions again, because a growth has moved their entries. Call it only between batches. */
-  reload(): void {
+  /**
+   * Loads all partitions again, because a growth has moved their entries. Call it only between batches.
+   * @param where  the move itself needs all tables on this thread
+   */
+  reload(where: 'as usual' | 'on this thread' = 'as usual'): void {
+    this.#host = where === 'as usual' ? this.#options.host : undefined;
     for (const slot of this.#slots.values()) slot.isFenced = true;
     this.#update([]);
   }
@@ -197,8 +219,9 @@ export class OperatorStates {
       const assignment = assignments.get(slot.partition) ?? (needed?.includes(slot.partition) ? null : undefined);
       const hasMoved = subscription.hasAssignments && assignment !== slot.assignment;
       const failure = slot.copy?.failure ?? null;
+      if (failure instanceof ThreadLostError) this.#drop(slot);
       // A fault comes first, or a growth would open the same damaged copy again at each attempt.
-      if (failure !== null && !(failure instanceof StateFullError)) this.#onFault(slot, failure);
+      else if (failure !== null && !(failure instanceof StateFullError)) this.#onFault(slot, failure);
       // The next owner of a fenced partition may still write, so its state is read as late as possible.
       else if (hasMoved || (slot.isFenced && needed !== null)) this.#drop(slot);
       else if (failure !== null) this.#setWait(slot, this.#waitForRoom(slot, failure));
@@ -238,11 +261,12 @@ export class OperatorStates {
   #load(slots: readonly Slot[]): void {
     const options = this.#restoring;
     if (options === null) {
-      for (const slot of slots) slot.copy = new PartitionCopy(slot.partition, null, this.#options);
+      for (const slot of slots)
+        slot.copy = this.#host?.empty(slot.partition) ?? new PartitionCopy(slot.partition, null, this.#options);
       return;
     }
     const restores = slots.map((slot) => this.#restoreOf(slot));
-    this.#track(this.#dropped.then(() => restoreAll(restores, options)));
+    this.#track(this.#dropped.then(() => restoreAll(restores, { ...options, host: this.#host })));
   }
 
   #restoreOf(slot: Slot): Restore {
@@ -267,7 +291,7 @@ export class OperatorStates {
     return restore;
   }
 
-  #onRestored(copy: PartitionCopy | null): void {
+  #onRestored(copy: LoadedCopy | null): void {
     if (copy?.hasUnsaved) this.#checkpoints?.saveSoon();
     if (copy?.problem == null || this.#hasWarned) return;
     this.#hasWarned = true;
@@ -311,7 +335,7 @@ export class OperatorStates {
     slot.outage = { problem, count: (slot.outage?.count ?? 0) + 1 };
     await pauseAfter(slot.outage.count, seams, this.#closing.signal).catch(() => {}); // closed
     if (this.#closing.signal.aborted) return;
-    for (const table of copy.state.tables) if (table.failure === full) table.failure = null;
+    copy.forget(full);
     if (copy.hasStore) return await copy.save();
     const store = await openCopy(new Restore(partition, 0), this.#restoring);
     if (store === null || typeof store === 'string') return;
@@ -374,12 +398,7 @@ export class OperatorStates {
 
   /** Null unless its tables that cannot leave memory near the heap's limit. */
   get largeState(): LargeState | null {
-    const fixed = this.#copies.flatMap((copy) => copy.state.tables.filter((table) => !copy.canEvict(table)));
-    const bytes = fixed.reduce((sum, table) => sum + table.bytes, 0);
-    if (bytes === 0 || !tableMemory.areNearLimit(bytes)) return null;
-    const isPinned = fixed.some((table) => table.isPinned);
-    const of = this.#options.store === null ? 'operators' : isPinned ? 'pinned' : 'no-copy';
-    return { of, bytes, limit: `the limit of the heap (${Math.round(threadBudget.limitBytes / 2 ** 20)} MiB)` };
+    return this.#host?.largeState ?? largeStateOf(this.#ownCopies, { hasLog: this.#options.store !== null });
   }
 
   /** Removes the bytes of deleted entries from the copies that are open. @throws Error if they may still be there */
@@ -394,6 +413,7 @@ export class OperatorStates {
    * @param saves  false if the tables cannot be trusted
    */
   close({ saves }: { readonly saves: boolean }): Promise<void> {
+    this.#options.host?.onClosing();
     if (this.#checkpoints !== null) this.#closed ??= this.#close(this.#checkpoints, saves);
     return this.#closed ?? Promise.resolve();
   }
@@ -401,11 +421,11 @@ export class OperatorStates {
   /** Its runner has ended. In a reload, the next one may `takeOver` the state that has no change log. */
   async release(): Promise<void> {
     await this.close({ saves: true });
-    for (const copy of this.#copies) tableMemory.leave(copy);
+    for (const copy of this.#ownCopies) tableMemory.leave(copy);
   }
 
   takeOver(): this {
-    for (const copy of this.#copies) tableMemory.join(copy);
+    for (const copy of this.#ownCopies) tableMemory.join(copy);
     return this;
   }
 

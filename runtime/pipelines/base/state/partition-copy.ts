@@ -18,6 +18,7 @@ import type { Seams } from '../../../events/shared/seams.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { reportToTests, runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
+import type { LargeState } from '../pipeline-status.ts';
 import { type CachedTables, tableMemory } from './table-memory.ts';
 
 const MIB = 1 << 20;
@@ -35,7 +36,7 @@ export interface TablesOptions {
   readonly seams: Seams;
 }
 
-interface CopyPosition extends StorePosition {
+export interface CopyPosition extends StorePosition {
   /** The partition of a split change log that the offsets belong to. Default 0. The name is stored. */
   readonly home?: number;
 }
@@ -75,6 +76,12 @@ export function canContinue(
 export function removedIn({ mark }: OrderedStore, { stateful }: TablesOptions): readonly string[] {
   const { sizes = [] }: Partial<Saved> = JSON.parse(mark ?? '{}');
   return sizes.flatMap(([name, size]) => (size > 0 && !stateful.includes(name) ? name : []));
+}
+
+/** What restores, commits and checkpoints use of a copy, whichever thread has its tables. */
+export interface LoadedCopy extends Omit<PartitionCopy, 'canEvict' | 'shrink'> {
+  /** On another thread: resolves once that has applied the restored changes, and has room for more. Never rejects. */
+  catchUp?(): Promise<void>;
 }
 
 export class PartitionCopy implements CachedTables {
@@ -154,6 +161,11 @@ export class PartitionCopy implements CachedTables {
 
   moveTo(position: CopyPosition | null): void {
     this.reached = position;
+  }
+
+  /** Lets the tables try again after this lack of room. */
+  forget(full: Error): void {
+    for (const table of this.state.tables) if (table.failure === full) table.failure = null;
   }
 
   canEvict(table: StateTable): boolean {
@@ -284,4 +296,14 @@ function summaryOf(position: CopyPosition | null): string {
 /** After such an error, the tables have to be loaded again. */
 export function isFaultOfStore(error: unknown): boolean {
   return error instanceof StoreDamageError || error instanceof StoreReadError || error instanceof InvariantViolation;
+}
+
+/** Null unless those of these tables that cannot leave memory near the heap's limit. */
+export function largeStateOf(copies: readonly PartitionCopy[], { hasLog }: { hasLog: boolean }): LargeState | null {
+  const fixed = copies.flatMap((copy) => copy.state.tables.filter((table) => !copy.canEvict(table)));
+  const bytes = fixed.reduce((sum, table) => sum + table.bytes, 0);
+  if (bytes === 0 || !tableMemory.areNearLimit(bytes)) return null;
+  const isPinned = fixed.some((table) => table.isPinned);
+  const of = !hasLog ? 'operators' : isPinned ? 'pinned' : 'no-copy';
+  return { of, bytes, limit: `the limit of the heap (${Math.round(threadBudget.limitBytes / MIB)} MiB)` };
 }

@@ -18,7 +18,7 @@ import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { BatchChanges } from '../handler/outcome.ts';
 import type { OwnRecords } from '../topics/topics.ts';
-import type { PartitionCopy, TablesOptions } from './partition-copy.ts';
+import type { LoadedCopy, TablesOptions } from './partition-copy.ts';
 import type { PipelineStore } from './pipeline-store.ts';
 import { type RewritePage, Rewrites } from './table-rewrites.ts';
 
@@ -45,7 +45,7 @@ type LogEnd = Pick<StorePosition, 'anchor' | 'next'>;
 interface CheckpointsOptions {
   readonly store: PipelineStore;
   /** Those that are loaded. */
-  readonly copies: () => readonly PartitionCopy[];
+  readonly copies: () => readonly LoadedCopy[];
   readonly tables: TablesOptions;
   readonly seams: Seams;
   readonly signal: AbortSignal;
@@ -106,7 +106,7 @@ export class Checkpoints {
   }
 
   /** A batch is on its way to its commit. @returns what to call once it is committed or refused */
-  onStaged(copies: readonly PartitionCopy[], changes: LoggedChanges): (isCommitted: boolean) => void {
+  onStaged(copies: readonly LoadedCopy[], changes: LoggedChanges): (isCommitted: boolean) => void {
     const onRewritten = this.#rewrites.onStaged(changes.page);
     this.#batches.staged += 1;
     return (isCommitted) => {
@@ -118,7 +118,7 @@ export class Checkpoints {
   }
 
   /** The batches of a transaction are committed in one go, so the first that has a partition reports all of its records. */
-  #onCommitted(copy: PartitionCopy, unreported: Map<number, Written> | undefined): void {
+  #onCommitted(copy: LoadedCopy, unreported: Map<number, Written> | undefined): void {
     const { partition } = copy.state;
     const written = unreported?.get(partition);
     if (written === undefined) return;
@@ -170,7 +170,7 @@ export class Checkpoints {
     if (before.some(({ problem }) => problem !== null)) this.saveSoon();
   }
 
-  async #moveAll(copies: readonly PartitionCopy[], signal: AbortSignal): Promise<void> {
+  async #moveAll(copies: readonly LoadedCopy[], signal: AbortSignal): Promise<void> {
     const { changeLog } = this.#options.store.topic;
     const partitions = copies.map(({ state }) => state.partition);
     // The log may have been split since they were loaded.
@@ -183,7 +183,7 @@ export class Checkpoints {
     await raceAbort(Promise.all([...alone, this.#moveToEnd(sharing, signal)]), signal);
   }
 
-  async #moveAlone(copy: PartitionCopy, logPartition: number, signal: AbortSignal): Promise<void> {
+  async #moveAlone(copy: LoadedCopy, logPartition: number, signal: AbortSignal): Promise<void> {
     if (logPartition === 0 || copy.reached?.unreadId == null) return;
     const atMs = this.#options.seams.clock.now();
     const { anchor, next } = await this.#readTail(logPartition, signal);
@@ -202,7 +202,7 @@ export class Checkpoints {
     copy.moveTo({ ...reached, home: logPartition, anchor, next, atMs, unreadId });
   }
 
-  async #moveToEnd(before: readonly PartitionCopy[], signal: AbortSignal): Promise<void> {
+  async #moveToEnd(before: readonly LoadedCopy[], signal: AbortSignal): Promise<void> {
     const { copies, seams } = this.#options;
     const [numbers, atMs] = [this.#numbers, seams.clock.now()];
     const { committed } = numbers;

@@ -28,12 +28,14 @@ import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import {
   canContinue,
   isFaultOfStore,
+  type LoadedCopy,
   type LogPlace,
   PartitionCopy,
   removedIn,
   type TablesOptions,
 } from './partition-copy.ts';
 import type { StateTopic } from './state-topic.ts';
+import { type CopyPlan, type TableHost, ThreadLostError } from './table-host.ts';
 import { tableMemory } from './table-memory.ts';
 
 const PROGRESS_MS = 5000;
@@ -46,6 +48,8 @@ export interface RestoreOptions extends TablesOptions {
   /** Where the stores of all pipelines are. Null: in memory. */
   readonly directory: string | null;
   readonly signal: AbortSignal;
+  /** Default: the tables are on this thread. */
+  readonly host?: TableHost | undefined;
 }
 
 /** One partition that is being loaded. */
@@ -59,11 +63,11 @@ export class Restore {
   /** Why the last attempt has failed. */
   problem: string | null = null;
   /** What its store needs at the next attempt. After a fault, a rebuild follows a second one, and memory alone a third. */
-  repair: 'none' | 'reopen' | 'clear' | 'avoid' = 'none';
+  repair: CopyPlan['repair'] = 'none';
   /** The operators whose entries its copy had, and that the pipeline no longer has. */
   removed: readonly string[] = [];
   /** Gets null if the pipeline has closed. */
-  onEnd: (copy: PartitionCopy | null) => void = () => {};
+  onEnd: (copy: LoadedCopy | null) => void = () => {};
 
   constructor(partition: number, sinceMs: number) {
     this.partition = partition;
@@ -95,8 +99,9 @@ export async function restoreAll(restores: readonly Restore[], options: RestoreO
   const groups = new Map<string, Reading[]>();
   for (const [at, restore] of restores.entries()) {
     const place = places[at] ?? WHOLE_LOG;
-    const store = signal.aborted ? null : await openCopy(restore, options, place);
-    const copy = new PartitionCopy(restore.partition, store, options);
+    const host = signal.aborted ? undefined : options.host;
+    const store = signal.aborted || host ? null : await openCopy(restore, options, place);
+    const copy = host ? await host.open(restore, place) : new PartitionCopy(restore.partition, store, options);
     const reading = new Reading(restore, copy, place, seams.clock.now());
     const name = `${place.logPartition}/${reading.start}`;
     groups.set(name, [...(groups.get(name) ?? []), reading]);
@@ -139,8 +144,8 @@ async function placesOf(restores: readonly Restore[], options: RestoreOptions): 
 
 /** @returns why there is no store, as a string. Null if there is to be none */
 export async function openCopy(
-  restore: Restore,
-  options: RestoreOptions,
+  restore: CopyPlan,
+  options: TablesOptions & Pick<RestoreOptions, 'directory' | 'pipeline'>,
   inLog: LogPlace | null = null,
 ): Promise<OrderedStore | string | null> {
   const { directory, pipeline } = options;
@@ -180,6 +185,7 @@ async function readLog(readings: readonly Reading[], options: RestoreOptions): P
         log();
       }
       await tableMemory.makeRoom();
+      if (options.host) await Promise.all(readings.map(({ copy }) => copy.catchUp?.()));
       if (isTurnOver(seams.clock)) await takeTurn();
       signal.throwIfAborted();
     }
@@ -211,8 +217,13 @@ async function giveUp({ restore, copy, error }: Reading, { topic, seams, signal 
     return;
   }
   const isFull = error instanceof StateFullError;
-  const problem = isFull ? [copy.problem ?? [], error.message].flat().join('; ') : String(error);
-  if (restore.problem === null)
+  const isLost = error instanceof ThreadLostError;
+  const problem = isLost
+    ? error.message
+    : isFull
+      ? [copy.problem ?? [], error.message].flat().join('; ')
+      : String(error);
+  if (restore.problem === null && !isLost)
     seams.log.warn(`cannot ${isFull ? 'restore from' : 'read'} topic ${topic.name} yet; retrying: ${problem}`);
   restore.problem = problem;
   if (restore.repair === 'avoid') restore.repair = 'clear';
@@ -221,14 +232,14 @@ async function giveUp({ restore, copy, error }: Reading, { topic, seams, signal 
 /** One attempt to bring a copy to the end of the change log. */
 class Reading {
   readonly restore: Restore;
-  readonly copy: PartitionCopy;
+  readonly copy: LoadedCopy;
   /** The offset at which the read begins. */
   readonly start: number;
   error: Error | null = null;
   readonly #read: TopicRead;
   #found = NO_FINDINGS;
 
-  constructor(restore: Restore, copy: PartitionCopy, { logPartition, offset }: LogPlace, nowMs: number) {
+  constructor(restore: Restore, copy: LoadedCopy, { logPartition, offset }: LogPlace, nowMs: number) {
     this.restore = restore;
     this.copy = copy;
     copy.firstOffset = offset;

@@ -9,13 +9,12 @@
 
 import type { EntryPlace, PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { LoggedChange } from '../../../../core/events/operators/state-log.ts';
-import { bytesOf, copyOf } from '../../../../core/events/operators/state-values.ts';
-import type { PartitionCopy, TablesOptions } from './partition-copy.ts';
+import { copyOf } from '../../../../core/events/operators/state-values.ts';
+import type { LoadedCopy, TablesOptions } from './partition-copy.ts';
 import type { StateTopic } from './state-topic.ts';
 
 /** It begins when the log has so many records for each live entry, and at least so many in all. */
 const DUE = { timesLive: 3, recordsMin: 2000 };
-const PAGE = { entriesMax: 2000, bytesMax: 1 << 20 };
 const FIRST: EntryPlace = { table: 0, key: '' };
 
 export interface RewritePage {
@@ -28,7 +27,7 @@ export interface RewritePage {
 }
 
 interface Rewrite {
-  readonly copy: PartitionCopy;
+  readonly copy: LoadedCopy;
   /** Where the log ended before the first page. */
   readonly offset: number;
   /** The records of `Growth` at that time. */
@@ -65,7 +64,7 @@ export class Rewrites {
       const { rewrite = null } = this.#logs.get(state) ?? {};
       if (rewrite === null || rewrite === 'starting' || rewrite.staged === null) continue;
       try {
-        return this.#read(rewrite, rewrite.staged, Math.min(room, PAGE.entriesMax));
+        return this.#read(rewrite, rewrite.staged, room);
       } catch (error) {
         // The partition is restored before its next batch.
         if (state.failure === null) throw error;
@@ -74,16 +73,13 @@ export class Rewrites {
     return null;
   }
 
-  #read(rewrite: Rewrite, from: EntryPlace, max: number): RewritePage {
+  #read(rewrite: Rewrite, from: EntryPlace, room: number): RewritePage | null {
     const { state } = rewrite.copy;
-    const entries: LoggedChange[] = [];
-    let bytes = 0;
-    for (const [place, entry] of state.entriesFrom(from)) {
-      if (entries.length >= max || bytes >= PAGE.bytesMax) return { state, entries, rewrite, from, next: place };
-      entries.push(this.#options.tables.guardsValues ? { ...entry, value: copyOf(entry.value) } : entry);
-      bytes += bytesOf(entry.value);
-    }
-    return { state, entries, rewrite, from, next: null };
+    const page = state.pageFrom(from, room);
+    if (page === null) return null;
+    const { guardsValues } = this.#options.tables;
+    const entries = guardsValues ? page.entries.map((one) => ({ ...one, value: copyOf(one.value) })) : page.entries;
+    return { state, entries, rewrite, from, next: page.next };
   }
 
   /** @returns what to call once the batch is committed or refused */
@@ -101,7 +97,7 @@ export class Rewrites {
   }
 
   /** A commit has added so many records to the partition's log. */
-  onWritten(copy: PartitionCopy, records: number): void {
+  onWritten(copy: LoadedCopy, records: number): void {
     if (copy.logPartition === 0) return;
     const { state, reached, firstOffset } = copy;
     const log = this.#logs.get(state) ?? { records: (reached?.next ?? 0) - firstOffset, rewrite: null };
@@ -112,7 +108,7 @@ export class Rewrites {
       void this.#begin(copy, log);
   }
 
-  async #begin(copy: PartitionCopy, log: Growth): Promise<void> {
+  async #begin(copy: LoadedCopy, log: Growth): Promise<void> {
     const { topic, signal } = this.#options;
     const recordsBefore = log.records;
     log.rewrite = 'starting';

@@ -123,9 +123,9 @@ export class CallSlots {
   }
 
   /** Whether another event may begin. A later step has values in advance, so that its slots don't wait for the earlier one's calls. */
-  get hasRoom(): boolean {
+  hasRoom(coming: number): boolean {
     const { concurrency, isFirst } = this.step;
-    return this.calls.size + this.#counts.waiting < (isFirst ? 1 : 2) * concurrency;
+    return this.calls.size + this.#counts.waiting + coming < (isFirst ? 1 : 2) * concurrency;
   }
 
   add(call: Call): void {

@@ -57,7 +57,7 @@ export class CallsAhead implements RunnerCalls {
   }
 
   get isBusy(): boolean {
-    return this.#change !== null || this.events.running > 0;
+    return this.#change !== null || this.events.isBusy;
   }
 
   get outage(): string | null {
@@ -149,6 +149,15 @@ export class CallsAhead implements RunnerCalls {
     );
   }
 
+  /** The results of these partitions have ended with their thread. Their events begin again. */
+  onLost(partitions: readonly number[]): void {
+    this.#forget(
+      [...this.#begun.keys()].filter(({ partition }) => partitions.includes(partition)),
+      'its thread has ended',
+    );
+    this.#changeSoon();
+  }
+
   close(reason: Error): void {
     this.#mayBegin = false;
     this.events.close(reason);
@@ -223,6 +232,7 @@ export class CallsAhead implements RunnerCalls {
       this.#bytes -= begun.bytes;
       if (this.#frontiers.get(event.partition) === event) this.#frontiers.delete(event.partition);
       if (begun.calling.prepared === null) open.push(begun.calling);
+      else begun.calling.prepared.release?.();
     }
     if (open.length > 0) this.events.abort(open, new Error(reason));
   }

@@ -37,6 +37,8 @@ export class EventCalls {
   readonly streaks = new FailureStreaks();
   readonly #steps: StepCalls;
   readonly #options: CallOptions;
+  /** `inSteps` has changed. */
+  readonly #afterSteps: () => void;
   readonly #slots: readonly CallSlots[];
   /** Those that are not prepared yet. */
   readonly #open = new Set<CallingEvent>();
@@ -45,11 +47,16 @@ export class EventCalls {
   constructor(steps: StepCalls, options: CallOptions, onChange: () => void) {
     this.#steps = steps;
     this.#options = options;
+    this.#afterSteps = steps.inSteps === undefined ? () => {} : onChange;
     this.#slots = steps.steps.map((step) => new CallSlots(step, { ...options, streaks: this.streaks, onChange }));
   }
 
   get hasRoom(): boolean {
-    return this.#slots.every(({ hasRoom }) => hasRoom);
+    return this.#slots.every((slots) => slots.hasRoom(this.#steps.inSteps ?? 0));
+  }
+
+  get isBusy(): boolean {
+    return this.running + (this.#steps.inSteps ?? 0) > 0;
   }
 
   get running(): number {
@@ -76,7 +83,8 @@ export class EventCalls {
   }
 
   /** @param onPrepared  is not called after `abort` */
-  begin({ event, topic }: Delivery, onPrepared: (prepared: Prepared) => void): CallingEvent {
+  begin(delivery: Delivery, onPrepared: (prepared: Prepared) => void): CallingEvent {
+    const { event, topic } = delivery;
     const calling = new CallingEvent();
     const call = <Result>(request: ValueCall<Result>) =>
       new Promise<Result>((resolve, reject) => {
@@ -84,16 +92,20 @@ export class EventCalls {
         const one = new Call(request, event, resolve as Call['resolve'], reject);
         calling.calls.push(one);
         this.#slotsOf(request.step).add(one);
+        this.#afterSteps();
       });
     this.#open.add(calling);
-    void this.#steps.prepare(event, { topic, nowMs: this.#options.seams.clock.now(), call }).then((prepared) => {
-      if (!this.#open.has(calling)) return;
-      if (prepared.failure !== undefined) this.abort([calling], new Error('another call for its event has failed'));
-      this.#open.delete(calling);
-      calling.calls = [];
-      calling.prepared = prepared;
-      onPrepared(prepared);
-    });
+    void this.#steps
+      .prepare(event, { topic, delivery, nowMs: this.#options.seams.clock.now(), call })
+      .then((prepared) => {
+        this.#afterSteps();
+        if (!this.#open.has(calling)) return prepared.release?.();
+        if (prepared.failure !== undefined) this.abort([calling], new Error('another call for its event has failed'));
+        this.#open.delete(calling);
+        calling.calls = [];
+        calling.prepared = prepared;
+        onPrepared(prepared);
+      });
     return calling;
   }
 

@@ -2,7 +2,7 @@
 
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
-import { withoutRanges } from '../../../../core/events/records/event-range.ts';
+import { nextOf, withoutRanges } from '../../../../core/events/records/event-range.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { EmittedTimes } from '../../../../core/events/time/emitted-times.ts';
 import type { Call, TimeHabits } from '../../../../core/events/time/time-habits.ts';
@@ -55,9 +55,10 @@ export class Emissions implements CommitPart {
     const causes = events.filter(({ kind, delivery }) => kind.isPublished && delivery.offset >= 0);
     const nowMs = this.#clock.now();
     const present = { nowMs, futureMs: nowMs + DEFAULT_AHEAD_MS };
-    const deliveries = withoutRanges(causes.map(({ delivery }) => delivery));
-    const [inputs, originOf] = [spanOf(deliveries, nowMs), originsIn(deliveries)];
-    const call = callOf(commit, causes[0], deliveries);
+    const deliveries = causes.map(({ delivery }) => delivery);
+    const inputTimes = batchOf(commit)?.inputTimes ?? timesIn(withoutRanges(deliveries));
+    const [inputs, originOf] = [spanOf(inputTimes, nowMs), originsIn(deliveries)];
+    const call = callOf(commit, causes[0], inputTimes);
     for (const emitted of noted) {
       const times = this.#timesOf(this.#currentName(emitted.topic));
       const { time } = emitted.event;
@@ -82,24 +83,28 @@ export class Emissions implements CommitPart {
 }
 
 /** Null for a timer or a task. What those emit says nothing about the handler's events. */
-function callOf(commit: Commit, first: PendingEvent | undefined, causes: readonly Delivery[]): Call | null {
+function callOf(commit: Commit, first: PendingEvent | undefined, causeTimes: Iterable<number>): Call | null {
   const afterOperators = batchOf(commit)?.call;
   const startedMs = afterOperators?.startedMs ?? first?.started?.wallMs;
   if (startedMs === undefined) return null;
   const endedMs = afterOperators?.endedMs ?? first?.returnedMs ?? startedMs;
-  const inputs = afterOperators?.inputs ?? causes;
   let inputTimes: ReadonlySet<number> | undefined;
   const isInputTime = (timeMs: number): boolean => {
-    inputTimes ??= new Set(inputs.map(({ event }) => Date.parse(event.time ?? '')));
+    inputTimes ??= new Set(afterOperators?.inputs.map(({ event }) => Date.parse(event.time ?? '')) ?? causeTimes);
     return inputTimes.has(timeMs);
   };
   return { startedMs, endedMs, isInputTime };
 }
 
-function spanOf(inputs: readonly Delivery[], nowMs: number) {
+/** NaN stands for an event without a time. */
+export function timesIn(inputs: readonly Delivery[]): readonly number[] {
+  return inputs.map(({ event }) => eventTimeMs(event, Number.NaN));
+}
+
+function spanOf(times: Iterable<number>, nowMs: number) {
   const span = { firstMs: Infinity, lastMs: -Infinity };
-  for (const delivery of inputs) {
-    const timeMs = eventTimeMs(delivery.event, nowMs);
+  for (const ownMs of times) {
+    const timeMs = Number.isNaN(ownMs) ? nowMs : ownMs;
     span.firstMs = Math.min(span.firstMs, timeMs);
     span.lastMs = Math.max(span.lastMs, timeMs);
   }
@@ -108,9 +113,11 @@ function spanOf(inputs: readonly Delivery[], nowMs: number) {
 
 /** The last input of the partition that an event comes from. */
 function originsIn(inputs: readonly Delivery[]) {
-  const last = new Map<number, Delivery>();
-  for (const delivery of inputs)
-    if (delivery.offset >= (last.get(delivery.partition)?.offset ?? 0)) last.set(delivery.partition, delivery);
+  const last = new Map<number, Pick<Delivery, 'partition' | 'offset'>>();
+  for (const delivery of inputs) {
+    const { partition, offset } = delivery;
+    if (offset >= (last.get(partition)?.offset ?? 0)) last.set(partition, { partition, offset: nextOf(delivery) - 1 });
+  }
   const [only] = last.size === 1 ? last.values() : [];
   return ({ inputPartition }: EmittedEvent) => only ?? last.get(inputPartition ?? -1) ?? null;
 }

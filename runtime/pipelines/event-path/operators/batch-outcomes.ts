@@ -6,13 +6,12 @@
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
 import { countChanges } from '../../../../core/events/operators/joined-changes.ts';
 import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
+import { countIn } from '../../../../core/events/records/event-range.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import { OperatorError } from '../../../../core/hooks/operator-chain.ts';
-import { messageOf } from '../../../../core/kit/errors.ts';
 import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
 import type { StagedTables } from '../../base/state/operator-states.ts';
-import type { BatchOutput } from './batch-output.ts';
+import { type BatchOutput, encodeKept } from './batch-output.ts';
 import type { BatchCounts } from './discards.ts';
 import { effectsOf, type GivenUpEvents, runAlone } from './failed-events.ts';
 import type { BatchSize } from './gathering.ts';
@@ -50,7 +49,7 @@ export class BatchOutcomes {
     const { stage } = this.#parts;
     const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
     const changes = this.#parts.states.changesOf(states.values());
-    const kept = this.#encodeKept(output);
+    const kept = output.kept === null ? undefined : encodeKept(output, this.#parts.newRoomCheck(), this.#parts);
     const startedMs = this.#parts.seams.clock.now();
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
@@ -77,6 +76,7 @@ export class BatchOutcomes {
         ...this.#blameOf(output, failed),
         call: result.events?.length ? call : undefined,
         discarded,
+        inputTimes: output.inputTimes,
         changes,
         kept,
         staged: this.#staged(
@@ -97,18 +97,6 @@ export class BatchOutcomes {
         hasMoreDue: output.hasMoreDue || published.length + countChanges(changes.tables) >= DUE_MAX,
       },
     };
-  }
-
-  /** A value that cannot be kept fails alone. */
-  #encodeKept({ kept, badResults }: BatchOutput): OperatorBatch['kept'] {
-    const [link] = this.#parts.links;
-    if (kept === null || link === undefined) return undefined;
-    const changes = kept.encode(this.#parts.newRoomCheck(), this.#parts.topic);
-    for (const { event, error, partition, offset } of kept.failed) {
-      const cause = new Error(`its value cannot be kept: ${messageOf(error)}`, { cause: error });
-      badResults.push({ partition, offset, event, at: null, error: new OperatorError(link, cause) });
-    }
-    return changes;
   }
 
   #blameOf({ results }: BatchOutput, failed: GivenUpEvents): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
@@ -150,5 +138,5 @@ export class BatchOutcomes {
 function batchSizeOf({ events, bytes, states, kept }: BatchOutput): BatchSize {
   const tables = [...states.values()].flatMap((state) => state.tables);
   const changes = tables.reduce((sum, { changedBytes }) => sum + changedBytes, 0);
-  return { events: events.length, outputs: bytes + (kept?.chars ?? 0), changes };
+  return { events: countIn(events), outputs: bytes + (kept?.chars ?? 0), changes };
 }

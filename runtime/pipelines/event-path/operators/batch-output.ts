@@ -3,14 +3,16 @@
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import type { KeptBatch } from '../../../../core/events/operators/kept-batch.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import type { KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import type { Reply } from '../../../../core/events/results/reply.ts';
-import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
+import { type ChainDiscard, type ChainLink, OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import type { PlacedResult } from './bad-results.ts';
 import type { NotedResults } from './refused-results.ts';
 
 export interface BatchOutput {
   readonly discards: ChainDiscard[];
-  /** The events that are applied or given up. */
+  /** The events that are applied or given up. From a worker thread, they may be ranges. */
   readonly events: Delivery[];
   readonly inputs: number[];
   readonly stepCounts: number[];
@@ -32,6 +34,8 @@ export interface BatchOutput {
   readonly badResults: PlacedResult[];
   readonly results: NotedResults | undefined;
   hasMoreDue: boolean;
+  /** See `OperatorBatch`. */
+  inputTimes?: Float64Array | undefined;
 }
 
 export function emptyOutput(results?: NotedResults): BatchOutput {
@@ -58,4 +62,19 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
 /** Its outputs and changed keys, which `changesMax` bounds. */
 export function sizeOf({ changedKeys, emitted, kept, passed, discards, badResults }: BatchOutput): number {
   return changedKeys + (kept?.records ?? 0) + emitted.length + passed.length + discards.length + badResults.length;
+}
+
+/** See `KeptBatch.encode`. A value that cannot be kept fails alone. */
+export function encodeKept(
+  { kept, badResults }: BatchOutput,
+  check: (storedKey: string, text: string | null) => void,
+  { links: [link], topic }: { readonly links: readonly ChainLink[]; readonly topic: string },
+): KeptChanges | undefined {
+  if (kept === null || link === undefined) return undefined;
+  const changes = kept.encode(check, topic);
+  for (const { event, error, partition, offset } of kept.failed) {
+    const cause = new Error(`its value cannot be kept: ${messageOf(error)}`, { cause: error });
+    badResults.push({ partition, offset, event, at: null, error: new OperatorError(link, cause) });
+  }
+  return changes;
 }

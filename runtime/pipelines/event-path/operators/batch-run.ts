@@ -227,6 +227,7 @@ class BatchRun implements BatchResult {
     const handled = stage === null ? null : pastOperators(event);
     if (handled !== null) return chain.bypass(handled);
     const nowMs = seams.clock.now();
+    this.#parts.onEvent?.(delivery);
     this.#parts.clocks?.beforeEvent(state);
     replayClock?.beforeEvent(delivery, state);
     const entry = this.#parts.badResults.entryOf(event);

@@ -10,6 +10,7 @@ import { type SeenOutput, seenOutputsIn } from '../../../../core/events/groups/m
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { FEEDERS_ENTRY } from '../../../../core/events/operators/state-log.ts';
+import type { StateStore } from '../../../../core/events/operators/state-table.ts';
 import type { TimedOperator } from '../../../../core/events/operators/timed-operator.ts';
 import { nextOf } from '../../../../core/events/records/event-range.ts';
 import {
@@ -222,9 +223,7 @@ export class HeldClocks {
 
   /** It is part of the event's changes. */
   beforeEvent(state: PartitionState): void {
-    const table = this.seen.length === 0 ? undefined : state.tables[this.firstPosition];
-    if (table !== undefined && seenOutputsIn(table.get(FEEDERS_ENTRY)).length < this.seen.length)
-      table.put(FEEDERS_ENTRY, this.seen);
+    noteFeeders(state.tables[this.firstPosition], this.seen);
   }
 
   async duringTick<Result>(tick: () => Promise<Result>): Promise<Result> {
@@ -256,10 +255,14 @@ export class HeldClocks {
     this.hold.onTick(isIdle ? nowMs : null);
   }
 
+  mayGiveWay(partition: number): boolean {
+    return this.#isActive && this.#loaded.get(partition)?.hasGivenWay === false;
+  }
+
   /** Frees the partition's clocks until its next batch. @returns false if that cannot make room in its state */
   giveWay({ partition }: PartitionState): boolean {
     const loaded = this.#loaded.get(partition);
-    if (!this.#isActive || loaded === undefined || loaded.hasGivenWay) return false;
+    if (loaded === undefined || !this.mayGiveWay(partition)) return false;
     for (const { at } of this.#links) Object.assign(loaded.state.tables[at]?.limits ?? {}, FREE);
     loaded.hasGivenWay = true;
     this.hold.onFull(partition);
@@ -345,6 +348,11 @@ export class HeldClocks {
   }
 }
 
+export function noteFeeders(table: StateStore | undefined, seen: readonly SeenOutput[]): void {
+  if (seen.length > 0 && table !== undefined && seenOutputsIn(table.get(FEEDERS_ENTRY)).length < seen.length)
+    table.put(FEEDERS_ENTRY, seen);
+}
+
 function earliestMs(all: readonly Timed[]): number {
   return all.reduce(
     (least, { event: { time } }) => (time == null ? least : Math.min(least, Date.parse(time))),
@@ -353,7 +361,7 @@ function earliestMs(all: readonly Timed[]): number {
 }
 
 /** An error of the copy on disk is an outage, which the runner deals with. */
-function unlessFailed<Result>(state: PartitionState, read: () => Result): Result | null {
+export function unlessFailed<Result>(state: PartitionState, read: () => Result): Result | null {
   try {
     return read();
   } catch (error) {

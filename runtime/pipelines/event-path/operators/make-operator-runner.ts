@@ -32,6 +32,7 @@ import { HeldClocks, type Hold } from './held-clocks.ts';
 import { OperatorRunner } from './operator-runner.ts';
 import { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
+import type { StepThreads } from './runner-parts.ts';
 import { LocalSite } from './step-site.ts';
 import { TimeOrders } from './time-orders.ts';
 import { WaitingResults } from './waiting-results.ts';
@@ -50,6 +51,8 @@ interface OperatorParts {
   readonly holdOf?: (clocks: HeldClocks, signal: AbortSignal) => Hold;
   /** Whether a reprocess pins the watermarks. Default: never. */
   readonly countsLate?: () => boolean;
+  /** Default: the operators run on this thread. */
+  readonly threads?: StepThreads | undefined;
   readonly wrap?: (operator: Operator) => Operator;
   /** Default: the pipeline was never reprocessed. */
   readonly replayClock?: ReplayClock | null;
@@ -119,8 +122,10 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),
     seams,
     closing,
+    calls: await makeCalls(parts, links, services),
+    newRoomCheck: () => roomCheckOf(intake),
   };
-  const site = new LocalSite(steps);
+  const site = parts.threads?.siteOf(steps) ?? new LocalSite(steps);
   return new OperatorRunner({
     ...steps,
     pipeline,
@@ -129,14 +134,12 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,
     ranges: intake.scheduler.ranges,
-    calls: await makeCalls(parts, links, services),
     gathering: new Gathering({
       grows: chain.inner !== undefined && checked.config.inFlightMax === null,
       hasCalls: links[0]?.operator.calls !== undefined,
       hasLeftovers: () => intake.guard?.hasLeftovers === true,
     }),
     discards,
-    newRoomCheck: () => roomCheckOf(intake),
     isSourceDown: parts.isSourceDown,
     orders: new TimeOrders({ links, site, countsLate: parts.countsLate ?? (() => false) }),
     batchMax: checked.config.handling.batchMax,
@@ -190,14 +193,13 @@ function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[
 }
 
 function makeStates(
-  { checked, intake, states }: OperatorParts,
+  { checked, intake, states, threads }: OperatorParts,
   links: readonly ChainLink[],
   { seams, topics }: OperatorServices,
 ): OperatorStates {
   const { subscription } = intake;
-  const hasChangeLog =
-    subscription.isTransactional && topics.get(stateTopicOf(checked.config.storedName)) !== undefined;
-  if (!hasChangeLog && states) return states.takeOver();
+  const hasChangeLog = logsChanges(checked, subscription, topics);
+  if (!hasChangeLog && states?.isOnThreads === false && threads?.host === undefined) return states.takeOver();
   const operators = loggedNames(links);
   return new OperatorStates({
     operators,
@@ -208,8 +210,17 @@ function makeStates(
     subscription,
     isLoaded: (partition) => intake.partitionOf(partition) !== null,
     store: hasChangeLog ? intake.store : null,
+    host: threads?.host,
     seams,
   });
+}
+
+export function logsChanges(
+  { config }: CheckedPipeline,
+  subscription: Intake['subscription'],
+  topics: Topics,
+): boolean {
+  return subscription.isTransactional && topics.get(stateTopicOf(config.storedName)) !== undefined;
 }
 
 /** These never change a value in place. */

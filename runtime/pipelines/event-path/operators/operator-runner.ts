@@ -74,7 +74,14 @@ export class OperatorRunner implements HandlerRunner {
 
   get load(): RunnerLoad {
     const running = Math.min(1, this.#running.size);
-    const own = this.#parts.stage?.load ?? { slots: 1, running, waitedMs: 0, restarts: 0, ...this.#times };
+    const own = this.#parts.stage?.load ?? {
+      slots: 1,
+      running,
+      waitedMs: 0,
+      restarts: 0,
+      ...this.#times,
+      ...this.#parts.site.load,
+    };
     return this.calls?.loadWith(own) ?? own;
   }
 
@@ -127,7 +134,7 @@ export class OperatorRunner implements HandlerRunner {
   }
 
   async ready(): Promise<void> {
-    await this.#parts.stage?.ready();
+    await (this.#parts.stage ?? this.#parts.site).ready?.();
   }
 
   setLimits(changed: RunnerLimits): void {
@@ -205,5 +212,6 @@ export class OperatorRunner implements HandlerRunner {
     this.#parts.closing.abort(new Error('the pipeline was closed'));
     this.calls?.close(this.#parts.closing.signal.reason);
     await Promise.all([this.#parts.stage?.close(), this.states.release()]);
+    if (this.#parts.site.close) await this.#parts.site.close();
   }
 }

@@ -33,9 +33,9 @@ export class RefusedResults {
 
   /** Notes the chain's results from now on. Only one batch or tick runs at a time. */
   begin(kind: RunKind): NotedResults {
-    const results = new NotedResults(kind, this.#careful.has(kind), (outputs) => this.#faultOf(outputs));
-    this.#options.chain.checkResult = (place, key, outputs) => results.check(place, key, outputs);
-    return results;
+    return new NotedResults(kind, this.#careful.has(kind), (outputs) => this.faultOf(outputs)).follow(
+      this.#options.chain,
+    );
   }
 
   /** Call it if their commit is refused. @returns whether another run would set a result aside. Never rejects */
@@ -47,7 +47,7 @@ export class RefusedResults {
       const name = topic ?? to;
       if (name !== null && topics.get(topics.currentName(name)) === undefined) this.#missing.add(name);
     }
-    results.isBlamed = isCareful ? this.#missing.size > known : (await this.#faultOf(outputs)) !== null;
+    results.isBlamed = isCareful ? this.#missing.size > known : (await this.faultOf(outputs)) !== null;
     if (results.isBlamed) this.#careful.add(kind);
     return results.isBlamed;
   }
@@ -58,7 +58,7 @@ export class RefusedResults {
   }
 
   /** Why a topic can never take one of them, or null. */
-  async #faultOf(outputs: readonly OperatorOutput[]): Promise<string | null> {
+  async faultOf(outputs: readonly OperatorOutput[]): Promise<string | null> {
     const { topics, to } = this.#options;
     for (const { event, topic } of outputs) {
       const name = topic ?? to;
@@ -86,7 +86,8 @@ export class NotedResults {
   check: CheckResult = (_place, _key, outputs) => {
     for (const output of outputs) if (isSent(output)) this.outputs.push(output);
   };
-  readonly #faultOf: (outputs: readonly OperatorOutput[]) => Promise<string | null>;
+  /** Why a topic can never take one of them, or null. */
+  readonly faultOf: (outputs: readonly OperatorOutput[]) => Promise<string | null>;
 
   constructor(
     kind: RunKind,
@@ -95,7 +96,12 @@ export class NotedResults {
   ) {
     this.kind = kind;
     this.isCareful = isCareful;
-    this.#faultOf = faultOf;
+    this.faultOf = faultOf;
+  }
+
+  follow(chain: RefusedResultsOptions['chain']): this {
+    chain.checkResult = (place, key, outputs) => this.check(place, key, outputs);
+    return this;
   }
 
   /** Tries a call of the operators, and undoes it. @returns the same call, in which the refused results fail */
@@ -111,7 +117,7 @@ export class NotedResults {
       known = faults.size;
       state.tryOut(() => state.exactly(() => run(passed)));
       for (const [name, outputs] of passed) {
-        const fault = await this.#faultOf(outputs);
+        const fault = await this.faultOf(outputs);
         if (fault !== null) faults.set(name, fault);
       }
     }

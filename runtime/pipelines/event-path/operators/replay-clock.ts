@@ -21,11 +21,19 @@ const UNKNOWN = { storedMs: null, arrivedMs: null };
 export interface ReplayClockOptions {
   /** When the reprocess began. */
   readonly roundMs: number;
-  readonly rewind: TopicRewind | undefined;
+  readonly rewind: Pick<TopicRewind, 'storedMsOf'> | undefined;
   /** Whether no pipeline and no generator feeds the topic, except through `merge`. */
   readonly isFedFromOutside: () => boolean;
   /** Whether those merges have passed on all that was stored. Until then, silence says nothing. */
   readonly isMerged: () => boolean;
+}
+
+/** What `beforeEvent` depends on, as plain data for a worker thread. */
+export interface ReplayFacts {
+  readonly roundMs: number;
+  readonly judgesIdle: boolean;
+  /** Whose records have the time at which they were stored as their timestamp. */
+  readonly isStamped: Readonly<Record<'own' | 'foreign', boolean>>;
 }
 
 export class ReplayClock {
@@ -34,6 +42,27 @@ export class ReplayClock {
 
   constructor(options: ReplayClockOptions) {
     this.#options = options;
+  }
+
+  static from({ roundMs, judgesIdle, isStamped }: ReplayFacts): Pick<ReplayClock, 'beforeEvent'> {
+    const clock = new ReplayClock({
+      roundMs,
+      rewind: {
+        storedMsOf: ({ timeMs = null }, isForeign) => (isStamped[isForeign ? 'foreign' : 'own'] ? timeMs : null),
+      },
+      isFedFromOutside: () => judgesIdle,
+      isMerged: () => true,
+    });
+    clock.prepare();
+    return clock;
+  }
+
+  get facts(): ReplayFacts {
+    const { roundMs, rewind } = this.#options;
+    const [own = false, foreign = false] = [false, true].map(
+      (isForeign) => rewind?.storedMsOf({ partition: 0, offset: 0, timeMs: roundMs }, isForeign) === roundMs,
+    );
+    return { roundMs, judgesIdle: this.#judgesIdle, isStamped: { own, foreign } };
   }
 
   /** Call it before each batch and tick. */

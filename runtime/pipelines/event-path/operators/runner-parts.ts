@@ -2,9 +2,11 @@
 
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Ranges } from '../../../../core/events/scheduling/ranges.ts';
+import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
+import type { TableHost } from '../../base/state/table-host.ts';
 import type { CallsAhead } from '../calls/calls-ahead.ts';
 import type { BadResults } from './bad-results.ts';
 import type { Discards } from './discards.ts';
@@ -38,6 +40,18 @@ export interface RunnerParts extends StepParts {
   readonly orders: TimeOrders;
   readonly replayClock: ReplayClock | null;
   readonly batchMax: number;
+}
+
+/** What a site on worker threads needs of its runner. */
+export type SiteParts = StepParts &
+  Pick<RunnerParts, 'refused' | 'states' | 'clocks' | 'replayClock' | 'calls' | 'newRoomCheck'>;
+
+/** Moves a definition's steps to worker threads. See running/threads. One that cannot move has only a site. */
+export interface StepThreads {
+  readonly host?: TableHost;
+  /** The definition as this thread sees it. */
+  standIn?(operator: Operator): Operator;
+  siteOf(parts: SiteParts): StepSite;
 }
 
 /** Null once the pipeline closes. */

@@ -1,5 +1,6 @@
 /** What running the operators takes, on any thread. */
 
+import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
@@ -29,6 +30,8 @@ export interface StepParts {
   /** Null without `window` and `join`. */
   readonly clocks: Pick<HeldClocks, 'beforeEvent' | 'onApplied' | 'giveWay'> | null;
   readonly replayClock: Pick<ReplayClock, 'beforeEvent'> | null;
+  /** A worker thread notes each event, in case that ends it. */
+  readonly onEvent?: (delivery: Delivery) => void;
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;
   /** Null: output without a topic is an error, unless there is a handler. */

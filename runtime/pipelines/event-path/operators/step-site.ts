@@ -8,7 +8,9 @@
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
+import type { ThreadStatus } from '../../../../core/events/operators/stream-status.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
+import type { RunnerLoad } from '../../base/handler/handler-runner.ts';
 import type { Applied } from './applier.ts';
 import type { BatchOutput } from './batch-output.ts';
 import { type Batch, type BatchResult, runBatch } from './batch-run.ts';
@@ -51,6 +53,11 @@ export interface StepSite {
   /** These two are as in `Operator`. */
   inspect(place: TablePlace, key: string, max: number): Promise<readonly InspectedItem[]>;
   countDue(place: TablePlace, toMs: number, max: number): Promise<number>;
+  /** The rest is only for worker threads, and is as in `HandlerRunner`. */
+  readonly load?: Pick<RunnerLoad, 'slots' | 'running' | 'restarts' | 'threadProblem'>;
+  readonly threads?: readonly ThreadStatus[];
+  ready?(): Promise<void>;
+  close?(): Promise<void>;
 }
 
 export class LocalSite implements StepSite {

@@ -8,7 +8,12 @@ import type { StreamFacts, StreamReport } from '../../base/handler/handler-runne
 import type { RunnerParts } from './runner-parts.ts';
 
 export function streamReportOf(parts: RunnerParts, facts: StreamFacts): StreamReport {
-  return { steps: stepsOf(parts, facts), ...(parts.clocks !== null && { eventTime: timesOf(parts, facts) }) };
+  const { threads } = parts.site;
+  return {
+    steps: stepsOf(parts, facts),
+    ...(threads && { threads }),
+    ...(parts.clocks !== null && { eventTime: timesOf(parts, facts) }),
+  };
 }
 
 function stepsOf({ chain, states, discards, calls }: RunnerParts, { keptBy }: StreamFacts): readonly StepStatus[] {

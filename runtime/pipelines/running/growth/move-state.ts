@@ -21,7 +21,7 @@ export async function moveState(parts: GrowthParts, growth: Growth, assignment: 
   const { states, services, sink } = parts;
   const partitions = Array.from({ length: growth.to }, (_, partition) => partition);
   // An earlier owner may have moved a part.
-  states.reload();
+  states.reload('on this thread');
   const loaded = await states.all(partitions);
   const all = partitions.map((partition) => loaded.get(partition) as PartitionState);
   const changesMax = Math.min(CHANGES_MAX, services.topics.named(sink.intake.store.topic.name).batchMax);

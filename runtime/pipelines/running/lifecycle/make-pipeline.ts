@@ -39,6 +39,7 @@ import {
   keptTablesOf,
   lostStateWarning,
   perKeyWarning,
+  stepThreadsOf,
 } from '../../base/config/check-pipelines.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from '../../base/config/sharing.ts';
 import { codeDigestOf } from '../../base/config/step-facts.ts';
@@ -693,14 +694,20 @@ async function makeRunner(
     const all = () => services.pipelines().map((one) => one.config);
     const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
     const isWritten = (topic: string) => services.merges().isWritten(topic);
+    const own = { ...context, mixedBy, isWritten, ...(kind === 'durable' && { newFormat: format?.ask }) };
+    const threads =
+      stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
+        ? (await import('../threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)
+        : undefined;
     const runner = await makeOperatorRunner(
       {
         checked,
         intake,
         countsLate: () => services.rounds.countsLate(config.storedName),
-        wrap: (operator) => services.keepTopics.copying(checked, operator),
+        wrap: (operator) => threads?.standIn?.(operator) ?? services.keepTopics.copying(checked, operator),
         replayClock: replayClockOf(config, services),
-        context: { ...context, mixedBy, isWritten, ...(kind === 'durable' && { newFormat: format?.ask }) },
+        context: own,
+        threads,
         states,
         // While a reprocess waits at a growth, a key's later events may be in another partition.
         isSourceDown: async () =>

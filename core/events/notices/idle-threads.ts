@@ -1,0 +1,38 @@
+/** Notices that a definition cannot use all the threads that it has asked for. */
+
+import { countText } from '../../kit/findings/finding.ts';
+import type { Remark } from './remarks.ts';
+
+interface ThreadFacts {
+  readonly threads: number;
+  readonly topic: string;
+  /** Null while it is not known. */
+  readonly partitions: number | null;
+  /** How many of them this process has. */
+  readonly assigned: number;
+  /** Why its values have to meet, if they do. */
+  readonly meets: 'after a new key' | 'from several inputs' | null;
+}
+
+export function idleThreads({ threads, topic, partitions, assigned, meets }: ThreadFacts): readonly Remark[] {
+  // A process without partitions is a standby, or has not joined yet.
+  const used = meets === null ? assigned : 1;
+  if (used === 0 || used >= threads || partitions === null) return [];
+  const remark = (why: string) => [
+    { code: 'idle-threads', detail: `it uses ${used} of its ${threads} threads, because ${why}` } as const,
+  ];
+  if (meets !== null)
+    return remark(
+      `its values have to meet ${meets}. To spread the heavy steps, move them into a definition of their own that reads one topic and ends with to`,
+    );
+  const has =
+    assigned < partitions
+      ? `this process has ${assigned} of the ${partitions} partitions of topic ${topic}`
+      : `topic ${topic} has ${countText(partitions, 'partition')}`;
+  return remark(`${has}. To add partitions, use "threadkeeper events grow"`);
+}
+
+export function threadsWithoutLog(topic: string): Remark {
+  const detail = `its steps run on the app's thread, because topic ${topic} stores no state from which a new thread could continue. Use the propagator log or kafka`;
+  return { code: 'idle-threads', detail };
+}

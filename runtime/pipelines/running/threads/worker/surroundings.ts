@@ -1,0 +1,160 @@
+/**
+ * What the steps find around them on a worker thread. It answers their questions from the facts that came with the running batch or tick,
+ * and collects what they report for its reply.
+ */
+
+import type { NoticeSource, Remark } from '../../../../../core/events/notices/remarks.ts';
+import { suspectNamed, suspectOf, TICK_SUSPECT } from '../../../../../core/events/operators/thread-suspects.ts';
+import { setLimits } from '../../../../../core/events/operators/time-limits.ts';
+import { FREE } from '../../../../../core/events/time/held-partition.ts';
+import type { Operator } from '../../../../../core/hooks/operator.ts';
+import type { PluginLog, StepContext } from '../../../../../core/hooks/steps.ts';
+import { InvariantViolation, invariant } from '../../../../../core/kit/assert.ts';
+import { noteFeeders } from '../../../event-path/operators/held-clocks.ts';
+import { ReplayClock } from '../../../event-path/operators/replay-clock.ts';
+import type { StepParts } from '../../../event-path/operators/step-parts.ts';
+import type { Activity } from '../activity.ts';
+import type { Link } from '../link.ts';
+import type { AppCalls, Report, StepsOrigin, Work } from '../protocol.ts';
+
+/** One definition's place on this thread. */
+export interface Place {
+  readonly origin: StepsOrigin;
+  readonly link: Link<AppCalls>;
+  readonly session: number;
+  readonly activity: Activity;
+  readonly log: PluginLog;
+  readonly closing: AbortController;
+}
+
+export class Surroundings {
+  reports: Report[] = [];
+  heldBecause: string | null = null;
+  readonly #place: Place;
+  readonly #misses = { count: 0 };
+  #sources: NoticeSource[] = [];
+  #work: Work | null = null;
+  #replayClock: StepParts['replayClock'] = null;
+  #mayGiveWay = false;
+  /** The event at hand, as a suspect. */
+  #event = 0;
+
+  constructor(place: Place) {
+    this.#place = place;
+  }
+
+  get work(): Work {
+    invariant(this.#work !== null, 'E660: steps ask about the app only in a batch or a tick');
+    return this.#work;
+  }
+
+  get remarks(): readonly Remark[] {
+    return this.#sources.flatMap((source, at) =>
+      Array.from(source.list(), (one) => ({ ...one, subject: `${at} ${one.subject}` })),
+    );
+  }
+
+  /** The app's thread creates the steps too, and shows what they notice without any event. */
+  onCreated(): void {
+    this.#sources = this.#sources.filter((source) => [...source.list()].length === 0);
+  }
+
+  begin(work: Work): void {
+    this.#work = work;
+    this.reports = [];
+    this.heldBecause = work.heldBecause;
+    this.#mayGiveWay = work.mayGiveWay;
+    this.#replayClock = work.replay && ReplayClock.from(work.replay);
+  }
+
+  hold(problem: string): void {
+    this.heldBecause = problem;
+    this.reports.push({ type: 'held', problem });
+  }
+
+  context(): Partial<StepContext> {
+    return {
+      mixedBy: () => this.work.mixedBy,
+      isWritten: (topic) => this.work.writtenInputs.includes(topic),
+      newFormat: () => () => this.#work?.hasNewFormat === true,
+      onMissingRow: () => (this.#misses.count += 1),
+      aroundResult: (name, release) => this.#aroundResult(suspectNamed(name), release),
+      followNotices: (source) => {
+        this.#sources.push(source);
+        return () => {};
+      },
+    };
+  }
+
+  parts(): Pick<StepParts, 'states' | 'misses' | 'hasTimeline' | 'haltIfBug' | 'replayClock' | 'onEvent' | 'clocks'> {
+    return {
+      states: this,
+      misses: this.#misses,
+      hasTimeline: () => this.work.hasTimeline,
+      haltIfBug: (error) => {
+        if (error instanceof InvariantViolation)
+          this.reports.push({ type: 'bug', message: error.message, stack: error.stack });
+        return error instanceof InvariantViolation;
+      },
+      replayClock: { beforeEvent: (delivery, state) => this.#replayClock?.beforeEvent(delivery, state) },
+      onEvent: (delivery) => (this.#event = suspectOf(delivery)),
+      clocks: this.#clocks(),
+    };
+  }
+
+  #clocks(): StepParts['clocks'] {
+    return {
+      beforeEvent: ({ tables }) => noteFeeders(tables[0], this.work.seen),
+      onApplied: (_, by, hasMoreDue) => {
+        if (hasMoreDue || by === 'tick') this.reports.push({ type: 'applied', by, hasMoreDue });
+      },
+      giveWay: (state) => {
+        if (!this.#mayGiveWay) return false;
+        this.#mayGiveWay = false;
+        setLimits(state, FREE);
+        this.reports.push({ type: 'gave way' });
+        return true;
+      },
+    };
+  }
+
+  /** Notes each call in shared memory, and fails those that have ended earlier threads. */
+  watching(operator: Operator): Operator {
+    const { tick } = operator;
+    return {
+      ...operator,
+      apply: (event, scope) => this.#around(scope.partition, this.#event, () => operator.apply(event, scope)),
+      ...(tick && { tick: (scope) => this.#around(scope.partition, TICK_SUSPECT, () => tick(scope)) }),
+    };
+  }
+
+  #around<Outputs>(partition: number, suspect: number, call: () => Outputs): Outputs {
+    const { activity, session } = this.#place;
+    this.#refuseIfGuilty(suspect);
+    activity.enter(session, partition, suspect);
+    try {
+      return call();
+    } finally {
+      activity.leave();
+    }
+  }
+
+  #aroundResult(suspect: number, release: () => void): void {
+    const { activity } = this.#place;
+    const outer = activity.suspect;
+    this.#refuseIfGuilty(suspect);
+    activity.suspect = suspect;
+    try {
+      release();
+    } finally {
+      activity.suspect = outer;
+    }
+  }
+
+  #refuseIfGuilty(suspect: number): void {
+    const { verdicts } = this.work;
+    const verdict = verdicts.size === 0 ? undefined : verdicts.get(suspect);
+    // Our own stack would only mislead.
+    if (verdict !== undefined) throw Object.assign(new Error(verdict), { stack: `Error: ${verdict}` });
+  }
+}
