@@ -16,6 +16,7 @@ import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
 import { PhaseTiles, useOverviews } from './run-phases.js';
 import { StreamSteps } from './stream-steps.js';
+import { StreamThreads } from './stream-threads.js';
 import { StreamTime } from './stream-time.js';
 import { Tenants } from './tenants.js';
 import {
@@ -78,6 +79,7 @@ function OnePipeline({ dashboard, refresh, params }: ViewProps & { readonly dash
       <KeptTables pipeline={pipeline} params={params} />
       {steps !== undefined && <StreamSteps pipeline={pipeline} />}
       {eventTime !== undefined && <StreamTime times={eventTime} />}
+      {pipeline.threads !== undefined && <StreamThreads threads={pipeline.threads} />}
       {isReader(pipeline) && <HistoryCharts pipeline={name} noun={nounOf([pipeline])} />}
       <Tabs pipeline={pipeline} params={params} />
     </>

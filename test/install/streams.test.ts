@@ -45,15 +45,43 @@ t('definitions run from the rc file, as TypeScript and as plain JavaScript', asy
       ],
     }),
   };
+  await runUntil(files, (output) => output.includes('tick number 3'));
+});
+
+t('a definition in TypeScript runs on two threads from the rc file alone', async () => {
+  const files = {
+    'where.ts': `import { threadId } from 'node:worker_threads';
+      import { definePipeline } from 'threadkeeper/streams';
+      export default definePipeline('where', (from) =>
+        from('spread').scan((count: number) => count + 1, 0).map((): string => \`on thread \${threadId}.\`).to('lines'));`,
+    'keys.js': `import { definePipeline } from 'threadkeeper/streams';
+      export default definePipeline('keys', (from) => from('ticks').keyBy((_, { event }) => event.id).to('spread'));`,
+    '.threadkeeperrc.json': JSON.stringify({
+      ensemble: { replicas: 1, clientPort: null, dataDir: 'threads-data' },
+      propagator: 'log',
+      topics: { spread: { partitions: 2 } },
+      pipelines: [
+        { name: 'clock', topic: 'ticks', generator: { use: 'interval', options: { everyMs: 100 } } },
+        './keys.js',
+        './where.ts',
+        { name: 'where', threads: 2 },
+        { name: 'print', topic: 'lines', handler: 'log' },
+      ],
+    }),
+  };
+  await runUntil(files, (output) => new Set(output.match(/on thread [1-9]\d*\./g)).size === 2);
+});
+
+async function runUntil(files: Record<string, string>, isDone: (output: string) => boolean): Promise<void> {
   for (const [name, content] of Object.entries(files)) writeFileSync(join(project, name), content);
   const main = join(project, 'node_modules/threadkeeper/dist/runtime/app/cli/main.js');
   const running = await startThreadkeeper([], { cwd: project, main, nodeArgs: ['--import', 'tsx'] });
   try {
-    await eventually(() => (running.stdout + running.stderr).includes('tick number 3'));
+    await eventually(() => isDone(running.stdout + running.stderr));
     assert.is(await running.signal('SIGTERM'), 0, running.stderr);
   } finally {
     await running.kill9();
   }
-});
+}
 
 t.run();

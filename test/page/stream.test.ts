@@ -1,5 +1,6 @@
 /** The screen of a pipeline with operators, in a real browser. */
 
+import { neighbour } from '../kills/deadly-steps.ts';
 import type { Page } from 'playwright-core';
 import { definePipeline } from '../../plugins/streams/index.ts';
 import { at, numbers, SUM, TEN_SECONDS, timeAt } from '../scenario/streams/support.ts';
@@ -186,6 +187,20 @@ t('a notice is shown on the overview and on its pipeline, which stays healthy', 
     await page.getByRole('link', { name: 'Healthy' }).waitFor();
     await assertAccessible(page);
     await lookAt(page, 'stream-notice', notices);
+  } finally {
+    await own.runtime.close();
+  }
+});
+
+t('it shows the thread of each partition, and says why one is idle', async () => {
+  const own = await servePage({ propagator: 'log', pipelines: [neighbour] });
+  try {
+    const page = await open('pipelines?name=neighbour', own);
+    await tableOf(page, 'Threads').getByRole('row', { name: /^1 0 / }).waitFor();
+    await tableOf(page, 'Threads').getByRole('row', { name: /^2 none / }).waitFor();
+    await page.getByText('it uses 1 of its 2 threads').waitFor();
+    await assertAccessible(page);
+    await lookAt(page, 'stream-threads', tableOf(page, 'Threads'));
   } finally {
     await own.runtime.close();
   }

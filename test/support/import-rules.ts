@@ -67,7 +67,7 @@ const PIPELINE_FOLDERS = grouped({
     'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts calls operators',
   'key-features':
     'cancels.ts key-entries.ts kept-records.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts failed-runs.ts keep-times.ts expiry run-engine.ts',
-  running: 'sink growth requests.ts feeders inputs lifecycle',
+  running: 'sink growth requests.ts feeders inputs threads worker-side lifecycle',
   operations: 'reload reprocess notices keys time maintenance',
 });
 /** `*` stands for the files that lie directly in the group's folder. */

@@ -62,6 +62,12 @@ export class Suspects {
   onBatchDone(failed: readonly number[]): void {
     this.#aloneLeft = Math.max(0, this.#aloneLeft - 1);
     for (const suspect of [...failed, TICK_SUSPECT]) this.verdicts.delete(suspect);
+    this.onPassed();
+  }
+
+  /** A batch or a tick is over. What has no offset may come again much later, and then begins with a clean record. */
+  onPassed(): void {
+    if (!this.runsAlone) for (const suspect of this.#struck) if (suspect < 0) this.#struck.delete(suspect);
   }
 }
 

@@ -41,6 +41,12 @@ export class StoredRange extends EventRange {
     return this.offset + this.count;
   }
 
+  /** The timestamp of its first record. It decodes no event. */
+  get firstMs(): number {
+    const { bytes, header } = this.records;
+    return new RecordView({ bytes, header, known: new KnownHeaders(bytes) }, new VarintReader(bytes, 0, bytes.length)).timeMs;
+  }
+
   open(): readonly Delivery[] {
     const { topic, partition, assignment, topicId } = this;
     const { bytes, header } = this.records;

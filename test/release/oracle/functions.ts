@@ -17,6 +17,7 @@ export interface Setting {
   readonly unitMs: number;
   /** While it is false, no function fails. Change it only while the definition has no work. */
   isBroken: boolean;
+  onCall?(): void;
 }
 
 export interface Total {
@@ -151,6 +152,7 @@ export function functionOf({ function: name, touches, fails }: FunctionUse, sett
     const isBad = digest([name, args[valueAt]]) % 8 === 0;
     if (touches) touch(args[valueAt]);
     const result = call(...args);
+    setting.onCall?.();
     return fails !== undefined && isBad && setting.isBroken ? FAILURES[fails]() : result;
   };
 }

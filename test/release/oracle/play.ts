@@ -2,6 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { App, PipelineStatus } from 'threadkeeper';
+import type { PipelineDefinition } from 'threadkeeper/streams';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { Build } from './build.ts';
 import type { Setting } from './functions.ts';
@@ -20,16 +21,40 @@ interface Running extends Definition {
   readonly setting: Setting;
 }
 
+/** The plan's definitions, as they are built. */
+interface Cast {
+  readonly handlers: readonly PipelineDefinition[];
+  readonly settings: readonly Setting[];
+  beforeMove?(): void;
+  beforeStop?(seen: readonly Observation[]): void;
+}
+
+function castOf(build: Build, { definitions }: Plan): Cast {
+  const settings = definitions.map(({ unitMs }) => ({ unitMs, isBroken: false }));
+  const handlers = definitions.map(({ name, steps }, at) =>
+    build.streams.definePipeline(name, (from) => addSteps(from, steps, build, settings[at] as Setting)),
+  );
+  return { handlers, settings };
+}
+
 /** @param folder  has the data that the first half has left */
-export async function playHalf(build: Build, plan: Plan, half: Half, folder: string): Promise<Observation[]> {
-  const all = plan.definitions.map((one) => ({ ...one, setting: { unitMs: one.unitMs, isBroken: !one.blocks } }));
-  const app = appOf(build, all, folder);
+export async function playHalf(
+  build: Build,
+  plan: Plan,
+  half: Half,
+  folder: string,
+  cast = castOf(build, plan),
+): Promise<Observation[]> {
+  const all = plan.definitions.map((one, at) => ({ ...one, setting: cast.settings[at] as Setting }));
+  for (const one of all) one.setting.isBroken = !one.blocks;
+  const app = appOf(build, all, cast, folder);
   const seen: Observation[] = [];
   try {
     await app.start();
     const first = half === 0 ? 1 : MOVES[0] + 1;
     let before: readonly PipelineStatus[] = [];
     for (let at = 0; at < MOVES[half]; at += 1) {
+      cast.beforeMove?.();
       await Promise.all(all.map((one) => makeMove(app, one, one.moves[half][at] ?? { type: 'nothing' })));
       const statuses = await settle(app, all);
       for (const one of all) {
@@ -45,16 +70,14 @@ export async function playHalf(build: Build, plan: Plan, half: Half, folder: str
     for (const one of all) seen.push(...(await readLetters(app, one, last)));
     if (half === 0) await leaveBacklogs(app, all);
     else seen.push(...(await readOutputs(app, all, last)));
+    cast.beforeStop?.(seen);
   } finally {
     await app.stop();
   }
   return seen;
 }
 
-function appOf(build: Build, all: readonly Running[], cwd: string): App {
-  const handlers = all.map(({ name, steps, setting }) =>
-    build.streams.definePipeline(name, (from) => addSteps(from, steps, build, setting)),
-  );
+function appOf(build: Build, all: readonly Running[], { handlers }: Cast, cwd: string): App {
   const inputs = all.flatMap((one) => one.inputs.map(({ topic, partitions }) => [topic, partitions] as const));
   const topics = [...inputs, ...Object.entries(OUTPUTS)].map(([name, partitions]) => [name, { partitions }]);
   const config = {

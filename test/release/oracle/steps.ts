@@ -23,7 +23,7 @@ export interface Step {
 
 type Methods = Readonly<Record<string, (...args: unknown[]) => unknown>>;
 
-export function addSteps(from: From, steps: readonly Step[], build: Build, setting: Setting): void {
+export function addSteps(from: From, steps: readonly Step[], build: Pick<Build, 'plugin'>, setting: Setting): void {
   const streams: unknown[] = [];
   const resolve = (given: unknown): unknown => {
     if (Array.isArray(given)) return given.map(resolve);

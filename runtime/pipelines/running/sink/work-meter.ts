@@ -5,6 +5,7 @@
  * backlog costs no more reads.
  */
 
+import { StoredRange } from '../../../../core/events/records/stored-range.ts';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Instant, timesOf } from '../../../../core/events/envelope/event-times.ts';
 import { firstIn } from '../../../../core/events/records/event-range.ts';
@@ -151,9 +152,10 @@ export class WorkMeter {
   #heldSinceMs({ wallMs, elapsedMs }: Instant): number {
     const first = this.#options.sink.intake.scheduler.unfinished.firstWaiting();
     if (first === null) return Infinity;
+    const joinedMs = wallMs - (elapsedMs - first.joinedMs);
+    if (first.isRange && first.delivery instanceof StoredRange) return Math.min(joinedMs, Math.max(first.delivery.firstMs, first.dueMs, 0));
     const { event, offset, timeMs } = firstIn(first.delivery);
     first.shrink();
-    const joinedMs = wallMs - (elapsedMs - first.joinedMs);
     // A redriven event keeps its original time, so its wait counts from when it was queued again.
     const sentMs = offset < 0 ? joinedMs : (timeMs ?? this.#publishedMs(event.time) ?? joinedMs);
     return Math.min(joinedMs, Math.max(sentMs, first.dueMs, timesOf(event).notBeforeMs ?? 0));

@@ -43,7 +43,7 @@ export class PoolThread {
   #end: Omit<ThreadEnd, 'running'> | null = null;
 
   constructor() {
-    const worker = new Worker(threadEntryOf(new URL('./worker/steps-thread.js', import.meta.url)), {
+    const worker = new Worker(threadEntryOf(new URL('../worker-side/steps-thread.js', import.meta.url)), {
       name: 'steps',
       workerData: { stepsActivity: this.#activity.memory },
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB },

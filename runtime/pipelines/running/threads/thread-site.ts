@@ -120,6 +120,8 @@ export class ThreadSite implements StepSite {
         : null;
     if (done === null) return { outcome: 'outage', hasMoreDue: false };
     const { outcome, hasMoreDue } = done;
+    if (outcome === 'applied' && !hasMoreDue && tick.only === undefined)
+      this.#sessions.suspectsIn(state.partition).onPassed();
     const hasThrown = typeof outcome === 'object' && 'failure' in outcome;
     return { outcome: hasThrown ? { error: errorOf(outcome.failure) } : outcome, hasMoreDue };
   }

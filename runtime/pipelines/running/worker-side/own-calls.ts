@@ -6,13 +6,13 @@
  */
 
 import { AsyncLocalStorage, createHook } from 'node:async_hooks';
-import { suspectOf } from '../../../../../core/events/operators/thread-suspects.ts';
-import { type Failure, failureOf } from '../../../../../core/events/results/failure.ts';
-import type { Prepared, StepCalls, ValueCall } from '../../../../../core/hooks/step-calls.ts';
-import { messageOf } from '../../../../../core/kit/errors.ts';
-import type { Running } from '../activity.ts';
-import type { AheadCalls } from '../protocol.ts';
-import { receiveInput, type SentInput } from '../sent-events.ts';
+import { suspectOf } from '../../../../core/events/operators/thread-suspects.ts';
+import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import type { Prepared, StepCalls, ValueCall } from '../../../../core/hooks/step-calls.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import type { Running } from '../threads/activity.ts';
+import type { AheadCalls } from '../threads/protocol.ts';
+import { receiveInput, type SentInput } from '../threads/sent-events.ts';
 import type { Place } from './surroundings.ts';
 
 interface OpenCall {

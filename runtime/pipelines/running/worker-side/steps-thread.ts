@@ -1,20 +1,20 @@
 /** The entry of a worker thread for steps. It loads each definition that it gets a port for, and gives its calls their order. */
 
 import { parentPort, workerData } from 'node:worker_threads';
-import { failureOf } from '../../../../../core/events/results/failure.ts';
-import { LineLog } from '../../../../../core/hooks/context-log.ts';
-import type { PluginLog } from '../../../../../core/hooks/steps.ts';
-import { messageOf } from '../../../../../core/kit/errors.ts';
-import { propertiesOf } from '../../../../../core/kit/properties.ts';
-import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
-import { logFailure } from '../../../../events/shared/pipeline-log.ts';
-import { watchGarbage } from '../../../../kit/container-garbage.ts';
-import { periodicChecks } from '../../../../kit/periodic-checks.ts';
-import { threadBudget } from '../../../../kit/thread-memory.ts';
-import { importerIn } from '../../../base/plugins/handler-file.ts';
-import { Activity } from '../activity.ts';
-import { callMethod, Link } from '../link.ts';
-import type { AppCalls, Opening, StepsOrigin, ThreadCalls } from '../protocol.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
+import { LineLog } from '../../../../core/hooks/context-log.ts';
+import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
+import { watchGarbage } from '../../../kit/container-garbage.ts';
+import { periodicChecks } from '../../../kit/periodic-checks.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
+import { importerIn } from '../../base/plugins/handler-file.ts';
+import { Activity } from '../threads/activity.ts';
+import { callMethod, Link } from '../threads/link.ts';
+import type { AppCalls, Opening, StepsOrigin, ThreadCalls } from '../threads/protocol.ts';
 import { type LoadedSteps, loadSteps } from './load-steps.ts';
 
 const TRIM_MS = 1000;

@@ -3,19 +3,19 @@
  * and collects what they report for its reply.
  */
 
-import type { NoticeSource, Remark } from '../../../../../core/events/notices/remarks.ts';
-import { suspectNamed, suspectOf, TICK_SUSPECT } from '../../../../../core/events/operators/thread-suspects.ts';
-import { setLimits } from '../../../../../core/events/operators/time-limits.ts';
-import { FREE } from '../../../../../core/events/time/held-partition.ts';
-import type { Operator } from '../../../../../core/hooks/operator.ts';
-import type { PluginLog, StepContext } from '../../../../../core/hooks/steps.ts';
-import { InvariantViolation, invariant } from '../../../../../core/kit/assert.ts';
-import { noteFeeders } from '../../../event-path/operators/held-clocks.ts';
-import { ReplayClock } from '../../../event-path/operators/replay-clock.ts';
-import type { StepParts } from '../../../event-path/operators/step-parts.ts';
-import type { Activity } from '../activity.ts';
-import type { Link } from '../link.ts';
-import type { AppCalls, Report, StepsOrigin, Work } from '../protocol.ts';
+import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
+import { suspectNamed, suspectOf, TICK_SUSPECT } from '../../../../core/events/operators/thread-suspects.ts';
+import { setLimits } from '../../../../core/events/operators/time-limits.ts';
+import { FREE } from '../../../../core/events/time/held-partition.ts';
+import type { Operator } from '../../../../core/hooks/operator.ts';
+import type { PluginLog, StepContext } from '../../../../core/hooks/steps.ts';
+import { InvariantViolation, invariant } from '../../../../core/kit/assert.ts';
+import { noteFeeders } from '../../event-path/operators/held-clocks.ts';
+import { ReplayClock } from '../../event-path/operators/replay-clock.ts';
+import type { StepParts } from '../../event-path/operators/step-parts.ts';
+import type { Activity } from '../threads/activity.ts';
+import type { Link } from '../threads/link.ts';
+import type { AppCalls, Report, StepsOrigin, Work } from '../threads/protocol.ts';
 
 /** One definition's place on this thread. */
 export interface Place {

@@ -1,24 +1,24 @@
 /** Runs a definition's batches, ticks, erases and looks on this thread, with the same `LocalSite` as the app's thread, and packs the replies. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { KeySelection, type SelectedKeys } from '../../../../../core/events/envelope/key-selection.ts';
-import type { PartitionState } from '../../../../../core/events/operators/partition-state.ts';
-import { setLimits } from '../../../../../core/events/operators/time-limits.ts';
-import type { KeptChanges } from '../../../../../core/events/results/kept-changes.ts';
-import type { InspectedItem } from '../../../../../core/hooks/operator.ts';
-import type { Prepared } from '../../../../../core/hooks/step-calls.ts';
-import { preciseMs } from '../../../../kit/clock.ts';
-import { periodicChecks } from '../../../../kit/periodic-checks.ts';
-import { tableMemory } from '../../../base/state/table-memory.ts';
-import { hasThrown } from '../../../event-path/operators/applier.ts';
-import { type BatchOutput, emptyOutput, encodeKept } from '../../../event-path/operators/batch-output.ts';
-import { failureIn } from '../../../event-path/operators/failed-events.ts';
-import { unlessFailed } from '../../../event-path/operators/held-clocks.ts';
-import type { StepParts } from '../../../event-path/operators/step-parts.ts';
-import { LocalSite, type Tick } from '../../../event-path/operators/step-site.ts';
-import type { BatchDone, SentBatch, TickDone, Work, WorkCalls, WorkDone } from '../protocol.ts';
-import { receiveInput } from '../sent-events.ts';
-import { sendChanges, sendOutput } from '../sent-output.ts';
+import { KeySelection, type SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { setLimits } from '../../../../core/events/operators/time-limits.ts';
+import type { KeptChanges } from '../../../../core/events/results/kept-changes.ts';
+import type { InspectedItem } from '../../../../core/hooks/operator.ts';
+import type { Prepared } from '../../../../core/hooks/step-calls.ts';
+import { preciseMs } from '../../../kit/clock.ts';
+import { periodicChecks } from '../../../kit/periodic-checks.ts';
+import { tableMemory } from '../../base/state/table-memory.ts';
+import { hasThrown } from '../../event-path/operators/applier.ts';
+import { type BatchOutput, emptyOutput, encodeKept } from '../../event-path/operators/batch-output.ts';
+import { failureIn } from '../../event-path/operators/failed-events.ts';
+import { unlessFailed } from '../../event-path/operators/held-clocks.ts';
+import type { StepParts } from '../../event-path/operators/step-parts.ts';
+import { LocalSite, type Tick } from '../../event-path/operators/step-site.ts';
+import type { BatchDone, SentBatch, TickDone, Work, WorkCalls, WorkDone } from '../threads/protocol.ts';
+import { receiveInput } from '../threads/sent-events.ts';
+import { sendChanges, sendOutput } from '../threads/sent-output.ts';
 import { type OwnTables, tableOf } from './own-tables.ts';
 import type { Place, Surroundings } from './surroundings.ts';
 

@@ -1,19 +1,19 @@
 /** The tables of a definition on this thread, with their copies on disk. remote-tables.ts stands for them on the app's thread. */
 
-import { FEEDERS_ENTRY, type LoggedChange } from '../../../../../core/events/operators/state-log.ts';
-import { StateFullError, type StateTable } from '../../../../../core/events/operators/state-table.ts';
-import { StoreReadError } from '../../../../../core/events/store/ordered-store.ts';
-import { forgetKeyPartitions } from '../../../../../core/hooks/keyed-operators.ts';
-import type { ChainLink } from '../../../../../core/hooks/operator-chain.ts';
-import { asError } from '../../../../../core/kit/errors.ts';
-import type { Seams } from '../../../../events/shared/seams.ts';
-import type { LargeState } from '../../../base/pipeline-status.ts';
-import { type LogPlace, largeStateOf, PartitionCopy } from '../../../base/state/partition-copy.ts';
-import type { CopyPlan } from '../../../base/state/table-host.ts';
-import { tableMemory } from '../../../base/state/table-memory.ts';
-import { openCopy } from '../../../base/state/table-restore.ts';
-import { unlessFailed } from '../../../event-path/operators/held-clocks.ts';
-import type { CopyHealth, CopyNews, StepsOrigin, TableCalls, TableSummary } from '../protocol.ts';
+import { FEEDERS_ENTRY, type LoggedChange } from '../../../../core/events/operators/state-log.ts';
+import { StateFullError, type StateTable } from '../../../../core/events/operators/state-table.ts';
+import { StoreReadError } from '../../../../core/events/store/ordered-store.ts';
+import { forgetKeyPartitions } from '../../../../core/hooks/keyed-operators.ts';
+import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+import { asError } from '../../../../core/kit/errors.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { LargeState } from '../../base/pipeline-status.ts';
+import { type LogPlace, largeStateOf, PartitionCopy } from '../../base/state/partition-copy.ts';
+import type { CopyPlan } from '../../base/state/table-host.ts';
+import { tableMemory } from '../../base/state/table-memory.ts';
+import { openCopy } from '../../base/state/table-restore.ts';
+import { unlessFailed } from '../../event-path/operators/held-clocks.ts';
+import type { CopyHealth, CopyNews, StepsOrigin, TableCalls, TableSummary } from '../threads/protocol.ts';
 
 export class OwnTables implements TableCalls {
   readonly #operator: ChainLink['operator'];

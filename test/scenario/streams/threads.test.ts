@@ -1,0 +1,316 @@
+/** A definition on worker threads, in a real app: what crosses to the app's thread, and the operations that reach its tables (E660). */
+
+import { rmSync } from 'node:fs';
+import { createHook, executionAsyncResource } from 'node:async_hooks';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { buildSync } from 'esbuild';
+import { type Runtime, start } from 'threadkeeper';
+import { startTestEnsemble, testTopology } from 'threadkeeper/testing';
+import { eventually } from '../../support/eventually.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { definitionText, makeProject, type Project } from '../../support/threaded-project.ts';
+import { runThreadkeeper } from '../../support/threadkeeper-process.ts';
+
+const t = suite('streams/threads');
+const COUNT = `from('in').scan((count) => count + 1, 0).keep()`;
+const WHERE = `from('in').map(() => threadId).keep()`;
+const KEYS = Array.from({ length: 20 }, (_, at) => `key-${at}-`);
+const TIME = '2020-01-01T00:00:00Z';
+
+let project: Project;
+let app: Runtime;
+let running: Runtime | undefined;
+
+t.before.each(() => {
+  project = makeProject();
+});
+t.after.each(async () => {
+  await running?.stop();
+  running = undefined;
+  project.remove();
+});
+
+function write(steps: Record<string, string>, entry: object = { threads: 2 }, config: object = {}): void {
+  const pipelines = Object.keys(steps).flatMap((name) => [`./${name}.mjs`, { name, ...entry }]);
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: 'data', forceSync: false };
+  for (const [name, text] of Object.entries(steps)) project.write({ [`${name}.mjs`]: definitionText(name, text) });
+  project.write({
+    '.threadkeeperrc.json': JSON.stringify({
+      ensemble,
+      propagator: 'log',
+      topics: { in: { partitions: 4 } },
+      pipelines,
+      ...config,
+    }),
+  });
+}
+
+async function run(...what: Parameters<typeof write>): Promise<void> {
+  write(...what);
+  app = running = await start({ cwd: project.path, env: {}, log: () => {} });
+}
+
+async function publish(rounds = 1, data: unknown = 1): Promise<void> {
+  const round = KEYS.map((partitionkey) => ({ type: 'seen', partitionkey, time: TIME, data }));
+  await app.publish('in', Array.from({ length: rounds }, () => round).flat());
+}
+
+/** The different values that the keys have. */
+async function kept(pipeline = 'flow'): Promise<unknown[]> {
+  await app.catchUp(pipeline);
+  return [...new Set(await Promise.all(KEYS.map((key) => app.stateOf(pipeline, key))))].sort();
+}
+
+async function command(...args: string[]): Promise<string> {
+  const { stdout, stderr, exitCode } = await runThreadkeeper([...args, '--pid', String(process.pid)], { cwd: project.path });
+  assert.is(exitCode, 0, stdout + stderr);
+  return stdout;
+}
+
+async function notices(): Promise<string> {
+  return ((await app.status()).notices ?? []).map(({ code, detail }) => `${code}: ${detail}`).join('\n');
+}
+
+/** Counts the messages from all threads, the replica's too, and the parsed texts that have an input's data. */
+async function costOfBacklog(): Promise<{ messages: number; decoded: number; where: string }> {
+  const cost = { messages: 0, decoded: 0, where: '' };
+  const { parse } = JSON;
+  const hook = createHook({ before: () => (cost.messages += Number(executionAsyncResource() instanceof MessagePort)) });
+  await app.pause('flow');
+  for (let at = 0; at < 10; at += 1) await publish(200, { onlyInInputs: at });
+  JSON.parse = (text, reviver) => {
+    cost.decoded += Number(String(text).includes('onlyInInputs'));
+    if (cost.decoded > 0) cost.where ||= String(new Error('decoded here').stack);
+    return parse(text, reviver);
+  };
+  hook.enable();
+  try {
+    await app.resume('flow');
+    await app.catchUp('flow');
+    return cost;
+  } finally {
+    hook.disable();
+    JSON.parse = parse;
+  }
+}
+
+t("on a backlog, the app's thread decodes no input, and gets at most one message for 100", async () => {
+  const flow = `[${COUNT}, from('in').filter(({ onlyInInputs }) => onlyInInputs === 0).map(() => 1).to('out')]`;
+  await run({ flow });
+  const { decoded, messages, where } = await costOfBacklog();
+  console.log(`40,000 events: ${decoded} decoded, ${messages} messages`);
+  assert.is(decoded, 0, where);
+  assert.ok(messages >= 80 && messages <= 400, `${messages} messages`);
+  write({ flow }, { threads: 0 });
+  await app.liveConfig.apply();
+  assert.ok((await costOfBacklog()).decoded >= 40_000, 'without threads, the count sees each event');
+  assert.equal(await kept(), [4000]);
+});
+
+t('definitions share their threads, and status shows the thread of each partition', async () => {
+  await run({ flow: WHERE, other: WHERE });
+  await publish();
+  const ids = await kept();
+  assert.ok(ids.length === 2 && !ids.includes(0));
+  assert.equal(await kept('other'), ids);
+  assert.equal(
+    (await app.statusOf('flow')).threads?.map(({ partitions }) => partitions.length),
+    [2, 2],
+  );
+  assert.match(await command('status'), /threads of flow +partitions +busy\nthread 1 +\d, \d /);
+  assert.is(await notices(), '');
+});
+
+t('its state can be read, grown, erased and computed again', async () => {
+  await run({ flow: COUNT }, { threads: 3 }, { topics: { in: { partitions: 2 } } });
+  await publish(2);
+  assert.equal(await kept(), [2]);
+  assert.match(await notices(), 'idle-threads: it uses 2 of its 3 threads, because topic in has 2 partitions');
+  assert.match(await command('events', 'state', 'flow', 'key-3-'), /scan/);
+  await command('events', 'grow', 'in', '--partitions', '6');
+  await publish();
+  assert.equal(await kept(), [3]);
+  assert.equal(
+    (await app.statusOf('flow')).threads?.map(({ partitions }) => partitions.length),
+    [2, 2, 2],
+  );
+  assert.is(await notices(), '');
+  await app.erase(['key-3-']);
+  assert.is(spawnSync('grep', ['-rl', 'key-3-', 'data'], { cwd: project.path, encoding: 'utf8' }).stdout, '');
+  await publish();
+  assert.equal(await kept(), [1, 4]);
+  await app.reprocess('flow');
+  assert.equal(await kept(), [1, 4]);
+});
+
+t('a reload brings edited code to the threads, and one that they cannot load is refused', async () => {
+  await run({ flow: COUNT, other: COUNT });
+  await publish();
+  assert.equal(await kept(), [1]);
+  write({ flow: COUNT.replace('+ 1', '+ 10'), other: COUNT });
+  await app.liveConfig.apply();
+  await publish();
+  assert.equal([await kept(), await kept('other')], [[11], [2]]);
+  write({ flow: `isMainThread ? ${COUNT} : ${WHERE}`, other: COUNT });
+  assert.match(await app.liveConfig.apply().then(JSON.stringify, String), 'other steps on a worker thread (from in, map, keep)');
+  await publish();
+  assert.equal([await kept(), await kept('other')], [[21], [3]]);
+});
+
+t('a window on a thread waits for the pipeline before it', async () => {
+  await run({
+    feeder: `from('in').to('middle')`,
+    flow: `from('middle').keyBy(() => 'all').window({ tumbling: { sizeMs: 1000 } }).aggregate({ count: { by: 'count' } }).map(({ count }) => count).keep()`,
+  });
+  await app.pause('feeder');
+  await publish();
+  await app.publish(
+    'middle',
+    [TIME, '2020-01-01T00:01:00Z'].map((time) => ({ type: 'seen', time, data: 1 })),
+  );
+  await eventually(async () => (await app.statusOf('flow')).handled === 2);
+  await app.resume('feeder');
+  await app.catchUp('feeder');
+  assert.is(await eventually(() => app.stateOf('flow', 'all')), 21);
+  assert.match(await notices(), 'it uses 1 of its 2 threads, because its values have to meet after a new key');
+});
+
+t(
+  "mapAsync calls on the thread, with retries, timeouts and outages, and a dead letter has the user's stack",
+  async () => {
+    const call = `async function ask(value, { key, signal }) {
+    const isFirst = seen.size < seen.add(key + value).size;
+    if (isMainThread || value === 'bad') throw new Error('refused');
+    if (isFirst && key === 'key-1-') throw new UnavailableError('away');
+    if (isFirst && key === 'key-2-') await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    return new URL('http://localhost/' + value);
+  }`;
+    const options = '{ timeoutMs: 1500, retry: { attempts: 3, delayMs: 1 } }';
+    await run({ flow: `from('in').mapAsync(${call}, ${options}).scan((all, url) => all + url.pathname, '').keep()` });
+    await publish(2, 'a');
+    await app.publish('in', [{ type: 'seen', partitionkey: 'key-0-', data: 'bad' }]);
+    await publish(1, 'b');
+    assert.equal(await kept(), ['/a/a/b']);
+    const letters = await app.deadLetters('flow');
+    assert.equal(
+      letters.map(({ attempts, cause }) => [attempts, cause.message]),
+      [[3, 'plugin flow failed in operator steps: step mapAsync: refused']],
+    );
+    assert.match(letters[0]?.cause.stack ?? '', /at ask .*flow\.mjs/);
+  },
+);
+
+t('a refused commit rolls the thread back, and only the guilty event or result fails', async () => {
+  const schemas = { out: { schema: { type: 'number' } } };
+  const spoil = `map((_, { key, event }) => (event.data === 'bad' || key === 'bad' ? 'text' : 1)).to('out')`;
+  const windows = `from('in').window({ tumbling: { sizeMs: 1000 } }).aggregate({ count: { by: 'count' } }).${spoil}`;
+  await run(
+    { flow: `[${COUNT}, from('in').${spoil}]`, windows },
+    { threads: 2, handling: { batchMax: 10, retry: { attempts: 1 } } },
+    { schemas },
+  );
+  await app.pause('flow');
+  await publish(5);
+  await app.publish('in', [{ type: 'seen', partitionkey: 'bad', time: TIME, data: 'bad' }]);
+  await publish(5);
+  await app.resume('flow');
+  assert.equal(await kept(), [10]);
+  await app.advanceTime('windows', Date.parse(TIME) + 5000);
+  assert.equal([(await app.deadLetters('flow')).length, (await app.deadLetters('windows')).length], [1, 1]);
+  assert.is((await app.statusOf('windows')).steps?.at(-1)?.out, KEYS.length);
+});
+
+t('on Kafka, a thread writes its live entries again, and an empty disk restores them from there', async () => {
+  const cluster = await startTestEnsemble({ kafka: true });
+  const propagator = { use: 'kafka', options: { brokers: cluster.kafka.bootstrapServers } };
+  const begin = () => run({ flow: COUNT }, { threads: 2 }, { propagator, topics: { in: { partitions: 2 } } });
+  const others = Array.from({ length: 1000 }, (_, at) => ({ type: 'seen', partitionkey: `other-${at}`, data: 1 }));
+  try {
+    await begin();
+    await publish();
+    const client = app.client();
+    const startsBelow = async (path: string): Promise<number> => {
+      const names = await client.getChildren(path);
+      if (path.endsWith('/restore-starts')) return names.length;
+      return Math.max(0, ...(await Promise.all(names.map((name) => startsBelow(`${path}/${name}`)))));
+    };
+    await eventually(async () => {
+      await app.publish('in', others);
+      await app.catchUp('flow');
+      return (await startsBelow('/threadkeeper')) === 2;
+    });
+    await app.stop();
+    rmSync(join(project.path, 'data/stores'), { recursive: true });
+    await begin();
+    await publish();
+    assert.equal(await kept(), [2]);
+  } finally {
+    await running?.stop();
+    await cluster.close();
+  }
+});
+
+t("state on a topic in memory stays on the app's thread, and a notice says so", async () => {
+  await run({ flow: WHERE }, { threads: 2 }, { propagator: 'memory' });
+  await publish();
+  await eventually(async () => (await app.statusOf('flow')).handled === KEYS.length);
+  assert.equal(await kept(), [0]);
+  assert.match(await notices(), "its steps run on the app's thread");
+});
+
+t('the test kit runs the steps on its own thread', async () => {
+  project.write({ 'flow.mjs': definitionText('flow', WHERE, '{ threads: 2, file: import.meta.url }') });
+  const { default: flow } = await import(pathToFileURL(join(project.path, 'flow.mjs')).href);
+  const topology = await testTopology({ handlers: [flow] });
+  await topology.publish('in', [{ type: 'seen', partitionkey: 'a' }]);
+  assert.is(await topology.stateOf('flow', 'a'), 0);
+  await topology.close();
+});
+
+const MAIN = `import { app } from './app.mjs';
+await app.start();
+await app.publish('in', [{ type: 'seen', partitionkey: 'a' }]);
+await app.catchUp('flow');
+console.log('on a thread:', await app.stateOf('flow', 'a') > 0, (await app.statusOf('flow')).threads.length);
+await app.stop();`;
+
+function writeProgram({ options = '{ threads: 1, file: import.meta.url }', ofApp = '', imports = '' }): void {
+  project.write({
+    'flow.mjs': imports + definitionText('flow', WHERE, options),
+    'app.mjs': `import { defineApp } from 'threadkeeper';
+import flow from './flow.mjs';
+export const app = defineApp({ handlers: [flow], env: {}, ${ofApp} });`,
+    'main.mjs': MAIN,
+  });
+}
+
+function outputOf(file: string): string {
+  return execFileSync(process.execPath, [file], {
+    cwd: project.path,
+    encoding: 'utf8',
+    stdio: 'pipe',
+    timeout: 120_000,
+  });
+}
+
+t('it runs with ownThread, also if its module imports the app', () => {
+  writeProgram({ ofApp: 'ownThread: import.meta.url', imports: `import './app.mjs';\n` });
+  assert.match(outputOf('main.mjs'), 'on a thread: true 1');
+});
+
+t('it runs from a bundle in which its file is an entry point', () => {
+  writeProgram({});
+  const shared = { absWorkingDir: project.path, bundle: true, minify: true, format: 'esm', platform: 'node' } as const;
+  for (const file of ['main.mjs', 'flow.mjs'])
+    buildSync({ ...shared, entryPoints: [file], outfile: `out/${file}`, external: ['threadkeeper', '*/flow.mjs'] });
+  assert.match(outputOf('out/main.mjs'), 'on a thread: true 1');
+});
+
+t('threads without a file are refused at the start', () => {
+  writeProgram({ options: '{ threads: 2 }' });
+  assert.throws(() => outputOf('main.mjs'), /pass \{ file: import.meta.url \} to definePipeline/);
+});
+
+t.run();
