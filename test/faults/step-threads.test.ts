@@ -26,7 +26,10 @@ async function play(pipeline: string, ...orders: (keyof typeof CAUSES)[]) {
     const seen = JSON.parse(stdout.trim().split('\n').at(-1) ?? '');
     assert.equal(
       seen.letters,
-      orders.map((order) => `${order}: plugin ${pipeline} failed in operator steps: it has ended its thread twice: ${CAUSES[order]}`),
+      orders.map(
+        (order) =>
+          `${order}: plugin ${pipeline} failed in operator steps: it has ended its thread twice: ${CAUSES[order]}`,
+      ),
     );
     assert.equal(seen.counts, HARMLESS);
     assert.match(stderr, /thread \d has ended.*, and is replaced/);

@@ -1,8 +1,8 @@
 /** The screen of a pipeline with operators, in a real browser. */
 
-import { neighbour } from '../kills/deadly-steps.ts';
 import type { Page } from 'playwright-core';
 import { definePipeline } from '../../plugins/streams/index.ts';
+import { neighbour } from '../kills/deadly-steps.ts';
 import { at, numbers, SUM, TEN_SECONDS, timeAt } from '../scenario/streams/support.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert } from '../support/suite.ts';
@@ -197,7 +197,9 @@ t('it shows the thread of each partition, and says why one is idle', async () =>
   try {
     const page = await open('pipelines?name=neighbour', own);
     await tableOf(page, 'Threads').getByRole('row', { name: /^1 0 / }).waitFor();
-    await tableOf(page, 'Threads').getByRole('row', { name: /^2 none / }).waitFor();
+    await tableOf(page, 'Threads')
+      .getByRole('row', { name: /^2 none / })
+      .waitFor();
     await page.getByText('it uses 1 of its 2 threads').waitFor();
     await assertAccessible(page);
     await lookAt(page, 'stream-threads', tableOf(page, 'Threads'));

@@ -44,7 +44,8 @@ export class StoredRange extends EventRange {
   /** The timestamp of its first record. It decodes no event. */
   get firstMs(): number {
     const { bytes, header } = this.records;
-    return new RecordView({ bytes, header, known: new KnownHeaders(bytes) }, new VarintReader(bytes, 0, bytes.length)).timeMs;
+    return new RecordView({ bytes, header, known: new KnownHeaders(bytes) }, new VarintReader(bytes, 0, bytes.length))
+      .timeMs;
   }
 
   open(): readonly Delivery[] {

@@ -185,9 +185,14 @@ export class Executor implements RunSource, CommitListener {
     const { runner, observers } = this.#options;
     this.#now = now;
     this.#starting = observers?.starting() ? [] : null;
-    if (runner.order === 'partition') this.#scheduler.allowRanges(!this.#isEachWatched);
+    this.allowRanges();
     runner.feed(this);
     this.announce();
+  }
+
+  /** Call it also while nothing may start, or the intake would decode what it reads meanwhile. */
+  allowRanges(): void {
+    if (this.#options.runner.order === 'partition') this.#scheduler.allowRanges(!this.#isEachWatched);
   }
 
   /** Whether something has to see each event by itself (E641). */

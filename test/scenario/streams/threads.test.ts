@@ -1,8 +1,8 @@
 /** A definition on worker threads, in a real app: what crosses to the app's thread, and the operations that reach its tables (E660). */
 
-import { rmSync } from 'node:fs';
 import { createHook, executionAsyncResource } from 'node:async_hooks';
 import { execFileSync, spawnSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
@@ -64,7 +64,9 @@ async function kept(pipeline = 'flow'): Promise<unknown[]> {
 }
 
 async function command(...args: string[]): Promise<string> {
-  const { stdout, stderr, exitCode } = await runThreadkeeper([...args, '--pid', String(process.pid)], { cwd: project.path });
+  const { stdout, stderr, exitCode } = await runThreadkeeper([...args, '--pid', String(process.pid)], {
+    cwd: project.path,
+  });
   assert.is(exitCode, 0, stdout + stderr);
   return stdout;
 }
@@ -79,14 +81,14 @@ async function costOfBacklog(): Promise<{ messages: number; decoded: number; whe
   const { parse } = JSON;
   const hook = createHook({ before: () => (cost.messages += Number(executionAsyncResource() instanceof MessagePort)) });
   await app.pause('flow');
-  for (let at = 0; at < 10; at += 1) await publish(200, { onlyInInputs: at });
   JSON.parse = (text, reviver) => {
     cost.decoded += Number(String(text).includes('onlyInInputs'));
     if (cost.decoded > 0) cost.where ||= String(new Error('decoded here').stack);
     return parse(text, reviver);
   };
-  hook.enable();
   try {
+  for (let at = 0; at < 10; at += 1) await publish(200, { onlyInInputs: at });
+hook.enable();
     await app.resume('flow');
     await app.catchUp('flow');
     return cost;
@@ -154,7 +156,10 @@ t('a reload brings edited code to the threads, and one that they cannot load is 
   await publish();
   assert.equal([await kept(), await kept('other')], [[11], [2]]);
   write({ flow: `isMainThread ? ${COUNT} : ${WHERE}`, other: COUNT });
-  assert.match(await app.liveConfig.apply().then(JSON.stringify, String), 'other steps on a worker thread (from in, map, keep)');
+  assert.match(
+    await app.liveConfig.apply().then(JSON.stringify, String),
+    'other steps on a worker thread (from in, map, keep)',
+  );
   await publish();
   assert.equal([await kept(), await kept('other')], [[21], [3]]);
 });
@@ -208,7 +213,7 @@ t('a refused commit rolls the thread back, and only the guilty event or result f
   const windows = `from('in').window({ tumbling: { sizeMs: 1000 } }).aggregate({ count: { by: 'count' } }).${spoil}`;
   await run(
     { flow: `[${COUNT}, from('in').${spoil}]`, windows },
-    { threads: 2, handling: { batchMax: 10, retry: { attempts: 1 } } },
+    { threads: 2, handling: { retry: { attempts: 2, delayMs: 1 } } },
     { schemas },
   );
   await app.pause('flow');
@@ -232,7 +237,7 @@ t('on Kafka, a thread writes its live entries again, and an empty disk restores 
     await publish();
     const client = app.client();
     const startsBelow = async (path: string): Promise<number> => {
-      const names = await client.getChildren(path);
+      const { children: names } = await client.getChildren(path);
       if (path.endsWith('/restore-starts')) return names.length;
       return Math.max(0, ...(await Promise.all(names.map((name) => startsBelow(`${path}/${name}`)))));
     };

@@ -177,6 +177,7 @@ export class SinkLoop {
     calls?.step(isOpen && allowed !== 'nothing');
     if (isFree && allowed !== 'nothing' && (isOpen ? this.#tick === 'waiting' : this.#finishesCalls))
       executor.start(now);
+    else executor.allowRanges();
     if (pass.mayStart && this.#tick === 'due') this.#tickWhenQuiet();
     executor.settleExpired();
     if (calls) this.#followCalls(calls);

@@ -5,10 +5,10 @@
  * backlog costs no more reads.
  */
 
-import { StoredRange } from '../../../../core/events/records/stored-range.ts';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Instant, timesOf } from '../../../../core/events/envelope/event-times.ts';
 import { firstIn } from '../../../../core/events/records/event-range.ts';
+import { StoredRange } from '../../../../core/events/records/stored-range.ts';
 import type { WorkStatus } from '../../../../core/events/scheduling/work.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
@@ -153,7 +153,8 @@ export class WorkMeter {
     const first = this.#options.sink.intake.scheduler.unfinished.firstWaiting();
     if (first === null) return Infinity;
     const joinedMs = wallMs - (elapsedMs - first.joinedMs);
-    if (first.isRange && first.delivery instanceof StoredRange) return Math.min(joinedMs, Math.max(first.delivery.firstMs, first.dueMs, 0));
+    if (first.isRange && first.delivery instanceof StoredRange)
+      return Math.min(joinedMs, Math.max(first.delivery.firstMs, first.dueMs, 0));
     const { event, offset, timeMs } = firstIn(first.delivery);
     first.shrink();
     // A redriven event keeps its original time, so its wait counts from when it was queued again.

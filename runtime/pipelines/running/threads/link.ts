@@ -5,6 +5,7 @@
  * need no reply. So a commit of many batches is one message, and a batch's result another.
  */
 
+import { setImmediate } from 'node:timers';
 import type { MessagePort } from 'node:worker_threads';
 import { fromPlainError, type PlainError, toPlainError } from '../../../kit/bus/plain-error.ts';
 
@@ -25,6 +26,8 @@ interface LinkOptions {
 }
 
 export class Link<Theirs> {
+  /** Whether all calls of a turn share a message. Those of `mapAsync` come one by one. */
+  gathers = false;
   readonly #options: LinkOptions;
   readonly #waiting = new Map<number, { resolve(value: never): void; reject(error: Error): void }>();
   #unsent: Piece[] = [];
@@ -66,7 +69,7 @@ export class Link<Theirs> {
   }
 
   #send(piece: Piece): void {
-    if (this.#closedBy === null && this.#unsent.push(piece) === 1) queueMicrotask(() => this.#flush());
+    if (this.#closedBy === null && this.#unsent.push(piece) === 1) (this.gathers ? setImmediate : queueMicrotask)(() => this.#flush());
   }
 
   #flush(): void {

@@ -56,6 +56,7 @@ export class RemoteCalls implements StepCalls {
     const send = async () =>
       await session.link.ask('prepare', id, sendInput(delivery), { nowMs, isSuspect: suspects.has(suspect) });
     this.#open.set(id, open);
+    session.link.gathers = true;
     const { bytes = 0, hasFailed = false } = (await session.unlessLost(send())) ?? {};
     this.#open.delete(id);
     this.#calling.delete(open);

@@ -37,6 +37,7 @@ export class OwnCalls implements AheadCalls {
   constructor(steps: StepCalls | undefined, place: Place) {
     this.#steps = steps;
     this.#place = place;
+    place.link.gathers = steps !== undefined;
   }
 
   async prepare(
