@@ -811,8 +811,9 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly keepsValues?: boolean;
   /** @internal For operators: the tables of its outputs with `kept`. The unnamed one is ''. */
   readonly keptTables?: readonly { readonly name: string; readonly hasHistory: boolean }[];
-  /** @internal For a definition: its option `threads`, and what another thread's definition must have too. */
+  /** @internal For a definition: its option `threads`. */
   readonly stepThreads?: number | undefined;
+  /** @internal For a definition: its steps, which must be the same on each thread. */
   readonly stepLines?: readonly string[];
   /** @internal For operators: see `ChangeEffects`. */
   readonly changeEffects?: Readonly<Record<string, string | null>> | undefined;

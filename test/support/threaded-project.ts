@@ -21,7 +21,8 @@ export function makeProject(): Project {
 
 /** A module whose default export has these steps. */
 export function definitionText(name: string, steps: string, options = '{}'): string {
-  return `import { isMainThread, threadId } from 'node:worker_threads';
+  return `import { existsSync } from 'node:fs';
+import { isMainThread, threadId } from 'node:worker_threads';
 import { UnavailableError } from 'threadkeeper/plugin';
 import { definePipeline } from 'threadkeeper/streams';
 const seen = new Set();

@@ -76,19 +76,25 @@ async function notices(): Promise<string> {
 }
 
 /** Counts the messages from all threads, the replica's too, and the parsed texts that have an input's data. */
-async function costOfBacklog(): Promise<{ messages: number; decoded: number; where: string }> {
+async function costOfBacklog(
+  flow: string,
+  threads: number,
+): Promise<{ messages: number; decoded: number; where: string }> {
   const cost = { messages: 0, decoded: 0, where: '' };
   const { parse } = JSON;
   const hook = createHook({ before: () => (cost.messages += Number(executionAsyncResource() instanceof MessagePort)) });
   await app.pause('flow');
+  for (let at = 0; at < 10; at += 1) await publish(200, { onlyInInputs: at });
+  // The log hands on the events that it has just stored without decoding them.
+  await app.stop();
   JSON.parse = (text, reviver) => {
     cost.decoded += Number(String(text).includes('onlyInInputs'));
     if (cost.decoded > 0) cost.where ||= String(new Error('decoded here').stack);
     return parse(text, reviver);
   };
   try {
-  for (let at = 0; at < 10; at += 1) await publish(200, { onlyInInputs: at });
-hook.enable();
+    await run({ flow }, { threads });
+    hook.enable();
     await app.resume('flow');
     await app.catchUp('flow');
     return cost;
@@ -101,13 +107,11 @@ hook.enable();
 t("on a backlog, the app's thread decodes no input, and gets at most one message for 100", async () => {
   const flow = `[${COUNT}, from('in').filter(({ onlyInInputs }) => onlyInInputs === 0).map(() => 1).to('out')]`;
   await run({ flow });
-  const { decoded, messages, where } = await costOfBacklog();
+  const { decoded, messages, where } = await costOfBacklog(flow, 2);
   console.log(`40,000 events: ${decoded} decoded, ${messages} messages`);
   assert.is(decoded, 0, where);
   assert.ok(messages >= 80 && messages <= 400, `${messages} messages`);
-  write({ flow }, { threads: 0 });
-  await app.liveConfig.apply();
-  assert.ok((await costOfBacklog()).decoded >= 40_000, 'without threads, the count sees each event');
+  assert.ok((await costOfBacklog(flow, 0)).decoded >= 40_000, 'without threads, the count sees each event');
   assert.equal(await kept(), [4000]);
 });
 
@@ -162,6 +166,10 @@ t('a reload brings edited code to the threads, and one that they cannot load is 
   );
   await publish();
   assert.equal([await kept(), await kept('other')], [[21], [3]]);
+  write({ flow: COUNT, other: COUNT }, { threads: 0 });
+  await app.liveConfig.apply();
+  await publish();
+  assert.equal([await kept('other'), (await app.statusOf('other')).threads], [[4], undefined]);
 });
 
 t('a window on a thread waits for the pipeline before it', async () => {
@@ -263,6 +271,34 @@ t("state on a topic in memory stays on the app's thread, and a notice says so", 
   await eventually(async () => (await app.statusOf('flow')).handled === KEYS.length);
   assert.equal(await kept(), [0]);
   assert.match(await notices(), "its steps run on the app's thread");
+});
+
+t('a module that no new thread can load holds the work and says why, until it loads again', async () => {
+  const gate = JSON.stringify(join(project.path, 'broken'));
+  const isBroken = `(!isMainThread && existsSync(${gate}))`;
+  await run({
+    flow: `${isBroken} ? missing() : from('in').tap(() => ${isBroken} && process.exit(1)).scan((count) => count + 1, 0).keep()`,
+  });
+  await publish();
+  assert.equal(await kept(), [1]);
+  project.write({ broken: '' });
+  await publish();
+  await eventually(async () =>
+    /no thread can load its steps.*missing is not/.test(JSON.stringify((await app.status()).findings)),
+  );
+  rmSync(join(project.path, 'broken'));
+  assert.equal(await kept(), [2]);
+  assert.equal(await app.deadLetters('flow'), []);
+});
+
+t('a stop does not wait for a step that loops, and its event runs again', async () => {
+  const looping = `from('in').tap(() => { for (;;); }).scan((count) => count + 1, 0).keep()`;
+  await run({ flow: looping }, { threads: 1, stepTimeoutMs: 3_600_000, handling: { stopTimeoutMs: 100 } });
+  await publish();
+  await eventually(async () => (await app.statusOf('flow')).work?.running);
+  await app.stop();
+  await run({ flow: COUNT });
+  assert.equal(await kept(), [1]);
 });
 
 t('the test kit runs the steps on its own thread', async () => {

@@ -97,6 +97,8 @@ export interface IntakeSettings
 
 /** The sink that is attached. */
 export interface IntakeReader {
+  /** The scheduler has its settings, and the first pull follows. */
+  onConfigured?(): void;
   readonly isPaused: boolean;
   /** Finished events whose offsets are not committed yet. */
   readonly settling: number;
@@ -403,6 +405,7 @@ export class Intake {
       backlog: this.feed.backlog,
       storedBytesMax,
     });
+    reader.onConfigured?.();
     this.feed.setExpiryTimer(settings.expiryTimer);
     this.#reader = reader;
     // Marks may have been loaded while no sink was attached.

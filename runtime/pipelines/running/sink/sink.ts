@@ -352,6 +352,10 @@ export class Sink implements IntakeReader {
     await runner.close();
   }
 
+  onConfigured(): void {
+    this.parts.executor.allowRanges();
+  }
+
   onMarks(): void {
     this.parts.cancels.stop(({ delivery, stored }) => this.#scheduler.marks.cover(delivery, stored));
   }

@@ -69,7 +69,8 @@ export class Link<Theirs> {
   }
 
   #send(piece: Piece): void {
-    if (this.#closedBy === null && this.#unsent.push(piece) === 1) (this.gathers ? setImmediate : queueMicrotask)(() => this.#flush());
+    if (this.#closedBy === null && this.#unsent.push(piece) === 1)
+      (this.gathers ? setImmediate : queueMicrotask)(() => this.#flush());
   }
 
   #flush(): void {

@@ -61,7 +61,8 @@ export interface AppFacts {
 }
 
 /** The circumstances of one batch, tick or erase. */
-export interface Work extends AppFacts {
+export interface Work {
+  readonly facts: AppFacts;
   readonly table: number;
   readonly limits: TimeLimits;
   readonly heldBecause: string | null;

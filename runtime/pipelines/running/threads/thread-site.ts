@@ -194,7 +194,7 @@ export class ThreadSite implements StepSite {
   #workOn({ id, table, partition, wantedPage }: RemoteState, { results }: BatchOutput): Work {
     const { states, clocks, replayClock, hasTimeline } = this.#parts;
     return {
-      ...this.#options.facts(),
+      facts: this.#options.facts(),
       table: id,
       limits: { ...table.limits },
       heldBecause: states.heldBecause,

@@ -82,7 +82,7 @@ async function createOperator(
   });
   isCreated = true;
   surroundings.onCreated();
-  const isRead = (): boolean => surroundings.work.isKeepTopicRead;
+  const isRead = (): boolean => surroundings.work.facts.isKeepTopicRead;
   return surroundings.watching(keepTopic === undefined ? operator : copyingKept(operator, keepTopic, isRead));
 }
 

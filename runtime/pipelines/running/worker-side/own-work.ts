@@ -105,7 +105,7 @@ export class OwnWork implements WorkCalls {
     const startedMs = preciseMs();
     const copy = tables.copyOf(work.table);
     const { state } = copy;
-    const { pageFrom, recordsMax } = work;
+    const { pageFrom, facts } = work;
     surroundings.begin(work);
     setLimits(state, work.limits);
     const [result, output] = await act(state);
@@ -117,7 +117,7 @@ export class OwnWork implements WorkCalls {
       changes: sendChanges(changes),
       page:
         pageFrom && output.states.size > 0
-          ? unlessFailed(state, () => state.pageFrom(pageFrom, recordsMax - changes.length))
+          ? unlessFailed(state, () => state.pageFrom(pageFrom, facts.recordsMax - changes.length))
           : null,
       ...tables.newsOf(copy),
       reports: surroundings.reports,
@@ -129,9 +129,9 @@ export class OwnWork implements WorkCalls {
   }
 
   /** Only the app's thread knows what fits into a store in memory, and only this one can make the dead letter of a value. */
-  async #encodeKept(output: BatchOutput, { checksRoom }: Work): Promise<KeptChanges | undefined> {
+  async #encodeKept(output: BatchOutput, { facts }: Work): Promise<KeptChanges | undefined> {
     const { link, parts } = this.#options;
-    if (output.kept === null || !checksRoom) return encodeKept(output, () => {}, parts);
+    if (output.kept === null || !facts.checksRoom) return encodeKept(output, () => {}, parts);
     const records = output.kept.texts();
     const faults = await link.ask('checkRoom', records);
     const refused = new Map(

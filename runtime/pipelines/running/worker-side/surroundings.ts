@@ -74,9 +74,9 @@ export class Surroundings {
 
   context(): Partial<StepContext> {
     return {
-      mixedBy: () => this.work.mixedBy,
-      isWritten: (topic) => this.work.writtenInputs.includes(topic),
-      newFormat: () => () => this.#work?.hasNewFormat === true,
+      mixedBy: () => this.work.facts.mixedBy,
+      isWritten: (topic) => this.work.facts.writtenInputs.includes(topic),
+      newFormat: () => () => this.#work?.facts.hasNewFormat === true,
       onMissingRow: () => (this.#misses.count += 1),
       aroundResult: (name, release) => this.#aroundResult(suspectNamed(name), release),
       followNotices: (source) => {
