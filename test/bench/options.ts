@@ -39,7 +39,7 @@ const REPEATS: Readonly<Record<string, number>> = {
   testing: 100,
   kafka: 2,
   keys: 2,
-  'live-tables': 2,
+  'live-tables': 1,
   'long-requests': 9,
 };
 const REPEATS_OF_OTHERS = 3;
