@@ -84,7 +84,7 @@ function* ownWarnings(running: RunningPipelines, part: CheckedPipeline, handler:
     yield `${handler} repeats its external calls, and may emit to topics that are not listed`;
     yield `an id that ${handler} sets stays the same, so dedupeMs or a reader may drop that event as a duplicate`;
   }
-  if (inputsOf(part.config).length > 0)
+  if (inputsOf(part.config).length > 0 && !definedSteps(part.config))
     yield `it skips what topic ${topic} holds, including events that its merge has not put there`;
   const inputs = definedSteps(part.config) === null ? [] : [topic, ...inputsOf(part.config)];
   for (const own of inputs.filter((input) => outputsOf(part.config).some((output) => output.topic === input)))
