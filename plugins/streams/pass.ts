@@ -63,14 +63,16 @@ export interface Times {
   readonly outlooks: readonly (StepOutlook | null)[];
 }
 
+type Outlooks = (StepOutlook | null)[];
+
 export function timesOf(steps: readonly RunningStep[], states: readonly StepState[]): Times {
   const outlooks = outlooksOf(steps, states);
   return { limits: limitsOf(steps, outlooks), outlooks };
 }
 
-function outlooksOf(steps: readonly RunningStep[], states: readonly StepState[]): Times['outlooks'] {
-  return steps.map(({ step, stateAt }) =>
-    stateAt < 0 ? null : (step.outlook?.(states[stateAt] as StepState) ?? null),
+function outlooksOf(steps: readonly RunningStep[], states: readonly StepState[], known?: Outlooks): Outlooks {
+  return steps.map(({ step, stateAt }, at) =>
+    stateAt < 0 ? null : (known?.[at] ?? step.outlook?.(states[stateAt] as StepState) ?? null),
   );
 }
 
@@ -136,6 +138,8 @@ export class Pass {
   #watermarkMs: number;
   /** Null until a step with state needs them. No step may change its state before that. */
   #limits: readonly number[] | null = null;
+  /** Those of the steps that have not run since `advance` asked them. What is due usually concerns only one branch. */
+  #outlooks: Outlooks | undefined;
   /** Whether the value on its way has come from the state. */
   #isInResult = false;
   #hasResults = false;
@@ -190,7 +194,8 @@ export class Pass {
     const { steps, states } = this.#parts;
     let reachedMs = -Infinity;
     for (let taken = 0; ; ) {
-      const outlooks = outlooksOf(steps, states);
+      const outlooks = outlooksOf(steps, states, this.#outlooks);
+      this.#outlooks = outlooks;
       if (!outlooks.some((one) => one !== null && one.dueMs <= watermarkMs)) return { reachedMs, hasMore: false };
       const times = { outlooks, limits: limitsOf(steps, outlooks) };
       const running = steps.findLast((_, at) => dueMsOf(times, at) <= watermarkMs);
@@ -226,6 +231,7 @@ export class Pass {
     const { steps, states, scope } = this.#parts;
     const state = stateAt < 0 ? undefined : states[stateAt];
     if (state === undefined) return scope as StepScope;
+    if (this.#outlooks !== undefined) this.#outlooks[node.at] = null;
     // With only one step that has state, no other can hold its time back.
     if (states.length > 1) this.#limits ??= timesOf(steps, states).limits;
     const watermarkMs = Math.min(this.#watermarkMs, this.#limits?.[node.at] ?? Infinity);

@@ -76,6 +76,11 @@ export class TimeIndex {
     return this.#first.timeMs;
   }
 
+  /** What follows the time in the name of the oldest entry. It is quicker than `peek`. */
+  firstRest(state: StateStore): string | undefined {
+    return this.firstMs(state) === Infinity ? undefined : this.#restOf(this.#first.name);
+  }
+
   /** Each time that has entries, ascending. It reads one entry for each. */
   *times(state: StateStore): Iterable<number> {
     let name = state.range(this.#prefix, this.#end, 1)[0]?.[0];

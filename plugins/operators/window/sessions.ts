@@ -48,7 +48,7 @@ export function releaseSession(state: StateStore, name: string): void {
 
 /** The start of the session that ends first; Infinity if none is open. */
 export function firstSessionStart(state: StateStore): number {
-  const rest = ENDS.firstMs(state) === Infinity ? undefined : ENDS.peek(state, 1)[0]?.rest;
+  const rest = ENDS.firstRest(state);
   return rest === undefined ? Number.POSITIVE_INFINITY : timeOfKey(rest.slice(rest.lastIndexOf(SEPARATOR) + 1));
 }
 
