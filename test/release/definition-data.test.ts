@@ -138,6 +138,9 @@ t('a kill at each step of the conversion changes no result', async () => {
     const finish = async () => {
       await shop.call('start');
       await eventually(async () => !(await shop.status()).notices?.some(({ code }) => code === 'converting'));
+      // Its steps take the backlog of its merged topic, which is then deleted.
+      await shop.call('resume', 'regions');
+      await shop.call('catchUp', 'regions');
     };
     isDone = await Promise.race([finish().then(() => true), shop.ended.then(() => false)]).catch(() => false);
     const killer = /^killed at (.*)/m.exec(shop.output)?.[1];
@@ -145,7 +148,7 @@ t('a kill at each step of the conversion changes no result', async () => {
     if (killer !== undefined) steps.add(killer);
     await shop.kill();
   }
-  assert.is(steps.size, 4, [...steps].join('\n'));
+  assert.is(steps.size, 5, [...steps].join('\n'));
   await assertContinues(dataDir);
 });
 

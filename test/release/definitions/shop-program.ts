@@ -11,7 +11,7 @@ const { defineApp } = await importEntry<typeof import('threadkeeper')>(root, '.'
 
 function log(level: string, text: string): void {
   console.log(`${level} ${text}`);
-  const step = /is being converted: (.*)/.exec(text)?.[1];
+  const step = /(?<=is being converted: ).*|topic \S+\.merged is deleted/.exec(text)?.[0];
   if (step === undefined || survives === undefined || survives.includes(step)) return;
   writeSync(1, `killed at ${step}\n`);
   process.kill(process.pid, 'SIGKILL');
