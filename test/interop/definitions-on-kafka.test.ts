@@ -9,9 +9,10 @@ import { TABLES, valuesAfter } from '../release/definitions/shop.ts';
 import { Sales, ShopProcess } from '../release/definitions/shop-process.ts';
 import { startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
-import { builtRelease, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, commandFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
 const t = suite('interop/definitions on kafka', { timeoutMs: 1_400_000 });
@@ -115,6 +116,30 @@ async function findMerging(): Promise<{ readonly name: string; readonly other: S
   }, PATIENCE);
   return { name, other: live.get(name === 'a' ? 'b' : 'a') as ShopProcess };
 }
+
+t('an upgrade at the restart of a move continues, also if the broker deletes no topic', async () => {
+  const strict = await startApacheKafka({ config: { 'delete.topic.enable': 'false' } });
+  const [cwd, ownSales] = [join(folder.path, 'moving'), new Sales()];
+  const propagator = { use: 'kafka', options: { brokers: strict.address } };
+  const old = new ShopProcess(ROOTS.old, { cwd });
+  const upgraded = new ShopProcess(ROOTS.new, { cwd, config: { propagator } });
+  try {
+    await old.call('start');
+    await ownSales.check(old);
+    await old.call('setState', 'totals', 'by hand', { state: 1 });
+    const move = ['events', 'move', '--all', '--to', `kafka://${strict.address}`, '--pid', String(old.pid)];
+    const { exitCode, stderr } = await runThreadkeeper(move, { main: commandFile(ROOTS.old) });
+    assert.is(exitCode, 0, stderr);
+    await old.stop();
+    await upgraded.call('start');
+    await ownSales.check(upgraded);
+    assert.is(await upgraded.call('stateOf', 'totals', 'by hand'), 1);
+    assert.match(upgraded.output, 'cannot delete topic regions.merged');
+  } finally {
+    await Promise.all([old.kill(), upgraded.kill()]);
+    await strict.stop();
+  }
+});
 
 t('results are exact, and every process answers stateOf all the while', async () => {
   const [first] = await Promise.all(WORKERS.map((name) => start(name, 'old')));

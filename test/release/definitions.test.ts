@@ -125,7 +125,7 @@ t('an older worker that was frozen during the conversion counts nothing when it 
   await sales.check(upgraded);
 });
 
-t('topics that the older release has moved to Kafka can move back after the upgrade', async () => {
+t('an upgrade at the restart of a move to Kafka counts nothing twice, and the topics can move back', async () => {
   const site = await openKafkaSite(2);
   cleanUps.push(() => site.close());
   const { cwd, config } = site.optionsOf('shop');
@@ -146,6 +146,7 @@ t('topics that the older release has moved to Kafka can move back after the upgr
   await sales.check(upgraded);
   const isOld = ({ topic }: { topic: string }): boolean => /\.(handler|merged)/.test(topic);
   await eventually(async () => !(await site.server.topics()).some(isOld), PATIENCE);
+  assert.not.match(upgraded.output, /waits for topic|cannot delete/);
   await move('new', upgraded, '--from');
   await sales.check(await started('new', on('log')));
 });

@@ -1,9 +1,9 @@
 /** Reaches the topic `<name>.merged` that a definition has stored up to data format 15. compat/pipelines/merged-topic.ts uses it. */
 
 import type { TopicPlace } from '../../../core/events/plan/catalog.ts';
-import { readUnsettled } from '../../app/services/catalog/leftovers.ts';
 import type { StoredTopics } from '../../app/services/catalog/stored-topics.ts';
 import type { StoredCopy } from '../pipelines/merged-topic.ts';
+import { leftEventsIn } from '../streams/left-events.ts';
 
 export function storedCopyOf(topics: StoredTopics, place: TopicPlace, group: string): StoredCopy {
   return {
@@ -13,16 +13,14 @@ export function storedCopyOf(topics: StoredTopics, place: TopicPlace, group: str
     },
     async readUnsettled(visit) {
       await topics.use(place, async (topic) => {
-        const written = await topic.writtenEnds?.();
-        const readFrom = (offsets: readonly number[]) => topic.readFrom(offsets, written);
-        const { deliveries } = await readUnsettled(topics.znodes, { ...topic, readFrom }, group);
-        for await (const some of deliveries) await visit(some);
+        for await (const some of await leftEventsIn(topics.znodes, topic, { group })) await visit(some);
       });
     },
     async delete() {
       await topics.use(place, async (topic) => {
         await topic.delete();
-        await topic.deleteGroup(group);
+        // Kafka deletes the offsets with their topic.
+        if (place.propagator === 'log') await topic.deleteGroup(group);
       });
       // That does not find a topic whose deletion a crash has interrupted.
       if (place.propagator === 'log') await topics.delete(place);

@@ -17,7 +17,7 @@ import { isSettled } from '../../../core/events/groups/offset-tracker.ts';
 import { inputsOf, isReader } from '../../../core/events/plan/config-shape.ts';
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
-import { ConfigError } from '../../../core/kit/errors.ts';
+import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { updateJson, type Znodes } from '../../events/shared/znodes.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
@@ -188,7 +188,18 @@ export async function drainCopy(reading: Reading, config: PipelineConfig, servic
   await patiently(config, services, (copy) => copy.readUnsettled(take));
   await until(() => ledger.open === 0);
   await reading.stored.save();
-  await patiently(config, services, (copy) => copy.delete());
+  await deleteCopy(config, services);
   reading.add([], copyAt(ledger.read, topic, null));
-  services.seams.log.info(`it reads its inputs without a copy from now on, so topic ${topic} is deleted`);
+}
+
+/** Kafka may never allow it, so the inputs don't wait for that. */
+async function deleteCopy(config: PipelineConfig, { storedCopy, seams, closing }: CopyServices): Promise<void> {
+  const why = 'it reads its inputs without a copy from now on';
+  try {
+    await (await storedCopy?.(config))?.delete();
+    seams.log.info(`${why}, so topic ${config.topic} is deleted`);
+  } catch (error) {
+    closing.throwIfAborted();
+    seams.log.warn(`${why}, but cannot delete topic ${config.topic}, so delete that yourself: ${messageOf(error)}`);
+  }
 }

@@ -7,11 +7,12 @@ import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import { deadLetterIn } from '../../../core/events/results/dead-letter.ts';
 import { deadLetterTopicOf } from '../../../core/events/topics/names.ts';
 import { CATALOG_PATH } from '../../app/services/catalog/catalog-znodes.ts';
-import { deleteLeftovers, ownTopicsOf, readUnsettled } from '../../app/services/catalog/leftovers.ts';
+import { deleteLeftovers, ownTopicsOf } from '../../app/services/catalog/leftovers.ts';
 import { changeMoves } from '../../events/move/stored-moves.ts';
 import type { TopicEvents } from '../../pipelines/base/effects/transaction.ts';
 import { DeadLetters } from '../../pipelines/event-path/dead-letters/dead-letters.ts';
 import { lettersTopicOf } from '../../pipelines/running/lifecycle/make-pipeline.ts';
+import { leftEventsIn } from './left-events.ts';
 import { oldKeepEntryOf } from './old-keep.ts';
 import type { Conversion, ConversionStep, StoredDefinition } from './step.ts';
 
@@ -113,12 +114,7 @@ export async function readLeft(
   visit: (delivery: Delivery) => Promise<void>,
 ): Promise<void> {
   await topics.use(place, async (topic) => {
-    const written = await topic.writtenEnds?.();
-    const readFrom = (settled: readonly number[]) => {
-      const firsts = settled.map((offset, partition) => Math.max(offset, offsets[partition] ?? 0));
-      return topic.readFrom(firsts, written);
-    };
-    for await (const some of (await readUnsettled(znodes, { ...topic, readFrom }, group)).deliveries) {
+    for await (const some of await leftEventsIn(znodes, topic, { group, offsets })) {
       for (const delivery of some) {
         offsets[delivery.partition] = delivery.offset + 1;
         await visit(delivery);

@@ -33,6 +33,8 @@ export interface StoredTopic {
   offsetsPath(group: string): string;
   /** Brings those znodes up to date. Absent if they always are. */
   saveOffsets?(group: string): Promise<void>;
+  /** On Kafka, by partition: a group's offsets that no znode has yet, because it has not read there since `events move`. */
+  movedOffsets?(group: string): Promise<ReadonlyMap<number, number>>;
   /** On Kafka. It first finishes the transactions of dead processes. */
   writtenEnds?: (() => Promise<ReadonlyMap<number, number>>) | undefined;
   scan(): AsyncIterable<readonly CloudEvent[]>;
@@ -208,6 +210,11 @@ export class StoredTopics {
       return await act({
         partitions: end.offsets.length,
         offsetsPath,
+        movedOffsets: async (group) => {
+          const known = (await this.znodes.children(offsetsPath(group))).map(Number);
+          const all = await committedOffsets(admin, { group: prefix + group, topic: name });
+          return new Map(all.filter(([partition]) => !known.includes(partition)));
+        },
         writtenEnds: propagator.writtenEnds?.bind(propagator),
         scan: () => scan(signal),
         async *readFrom(offsets, written) {
@@ -238,6 +245,16 @@ export class StoredTopics {
       await admin.close();
     }
   }
+}
+
+/** @returns pairs of a partition and its offset */
+async function committedOffsets(admin: Admin, { group, topic }: Record<'group' | 'topic', string>) {
+  if (!(await admin.listGroups()).has(group)) return [];
+  const [found] = await admin.listConsumerGroupOffsets({ groups: [group] });
+  const { partitions = [] } = found?.topics.find(({ name }) => name === topic) ?? {};
+  return partitions
+    .filter(({ committedOffset }) => committedOffset >= 0n)
+    .map(({ partitionIndex, committedOffset }) => [partitionIndex, Number(committedOffset)] as const);
 }
 
 /** @param ends  default: the pieces end by themselves */
