@@ -34,6 +34,7 @@ import { segmentsBench } from './segments-bench.ts';
 import { selectionsBench } from './selections-bench.ts';
 import { sharedStreamsBench } from './shared-streams-bench.ts';
 import { startBench } from './start-bench.ts';
+import { stepThreadsBench } from './step-threads-bench.ts';
 import { stepsBench } from './steps-bench.ts';
 import { streamsBench } from './streams-bench.ts';
 import { subscribersBench } from './subscribers-bench.ts';
@@ -64,6 +65,7 @@ const BENCHES = {
   chunks: chunksBench,
   streams: streamsBench,
   'one-pipeline': onePipelineBench,
+  'step-threads': stepThreadsBench,
   hold: holdBench,
   'live-tables': liveTablesBench,
   'operator-state': operatorStateBench,

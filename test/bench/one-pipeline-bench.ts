@@ -5,11 +5,13 @@ import { THIS_CHECKOUT } from '../support/releases.ts';
 import { conditions, showConditions } from './conditions.ts';
 import { type Cost, costOf, FIGURES, type Load, missedFloors } from './one-pipeline/costs.ts';
 import type { BenchOptions } from './options.ts';
+import { recordSection } from './record.ts';
 import { markdownTable, showNumber, showSpread, spreadOf } from './spread.ts';
 
 const NAMES = Object.keys(FIGURES) as readonly (keyof Cost)[];
 
-export async function onePipelineBench({ directory, isQuick, repeats, baseline }: BenchOptions): Promise<void> {
+export async function onePipelineBench(options: BenchOptions): Promise<void> {
+  const { directory, isQuick, repeats, baseline, record } = options;
   const taken = conditions(directory);
   const size = { singles: isQuick ? 60 : 200, backlog: 2000, countsBytes: true };
   const sides = new Map<string, Pick<Load, 'root' | 'side'>>([
@@ -28,7 +30,9 @@ export async function onePipelineBench({ directory, isQuick, repeats, baseline }
     return [title, ...cells, floor === undefined ? '' : showNumber(floor(handler[name] ?? 0)), aim];
   });
   const table = markdownTable([['', ...sides.keys(), 'floor', 'aim'], ...rows]);
-  process.stdout.write(`## One pipeline\n\n${showConditions(taken)}\n\n${table}\n`);
+  const text = ['## One pipeline', showConditions(taken), table].join('\n\n');
+  process.stdout.write(`${text}\n`);
+  if (record) recordSection('one-pipeline', text);
   const missed = missedFloors(definition, handler);
   if (missed.length > 0) throw new Error(`the definition misses a floor:\n${missed.join('\n')}`);
 }

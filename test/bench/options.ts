@@ -98,6 +98,8 @@ export const HELP = `npm run bench -- <name> [options]
               --baseline takes several, with commas. Without --sides ours, it only counts their bytes
   one-pipeline
               a definition with keep beside a handler with state: commits, bytes, topics and times. It fails if a count misses its floor
+  step-threads
+              a definition on a backlog with 0, 1 and 2 threads: its rate, the time of each thread, the host's p99 and memory
   hold        the windows that a backlog keeps open, and the time that the hold adds to a live result (--only backlog|live|pools)
   operator-state
               the state of operators. --only takes parts, separated by |: reads (what a restart reads), restart and cost (with --baseline),

@@ -22,7 +22,16 @@ export function cpuSeconds(pids: readonly number[]): number {
 
 /** CPU time of the calling thread so far. */
 export function threadCpuMs(): number {
-  return Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'latin1'), 10) / 1e6;
+  return cpuMsOf('/proc/thread-self');
+}
+
+/** The same for each thread of this process, by its id. The main thread has the id of the process. */
+export function cpuMsByThread(): ReadonlyMap<number, number> {
+  return new Map(readdirSync('/proc/self/task').map((id) => [Number(id), cpuMsOf(`/proc/self/task/${id}`)]));
+}
+
+function cpuMsOf(thread: string): number {
+  return Number.parseInt(readFileSync(`${thread}/schedstat`, 'latin1'), 10) / 1e6;
 }
 
 /** CPU time of the whole machine so far, without idling and without waiting for the disk. */
