@@ -75,14 +75,23 @@ function digitAt(text: string, at: number): number {
   return digit >= 0 && digit <= 9 ? digit : Number.NaN;
 }
 
+/** The times of a stream differ, but most share their second with the one before. */
+let lastSecond = { startMs: Number.NaN, text: '' };
+
 function textOf(timeMs: number): string {
   const ms = Math.min(Math.max(Math.floor(timeMs), OLDEST_MS), NEWEST_MS);
+  const startMs = 1000 * Math.floor(ms / 1000);
+  if (startMs !== lastSecond.startMs) lastSecond = { startMs, text: secondOf(startMs) };
+  return `${lastSecond.text}.${String(ms - startMs).padStart(3, '0')}Z`;
+}
+
+function secondOf(ms: number): string {
   const days = Math.floor(ms / DAY_MS);
   const rest = ms - days * DAY_MS;
   const hours = twoDigits(Math.floor(rest / 3_600_000));
   const minutes = twoDigits(Math.floor(rest / 60_000) % 60);
   const seconds = twoDigits(Math.floor(rest / 1000) % 60);
-  return `${dateOf(days)}T${hours}:${minutes}:${seconds}.${String(rest % 1000).padStart(3, '0')}Z`;
+  return `${dateOf(days)}T${hours}:${minutes}:${seconds}`;
 }
 
 /** Years begin in March here, so that the leap day is the last. Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms". */

@@ -57,12 +57,13 @@ export function takeWaiting(state: StateStore, watermarkMs: number): readonly Ou
   return entry === undefined ? NOTHING : [{ type: 'result', item: itemIn(entry) }];
 }
 
-function storedItem(item: Item, value: StoredValue): StoredItem {
+function storedItem(item: Item, { value, dates }: StoredValue): StoredItem {
   const { id, timeMs, timeText, rankMs } = item;
   const cause = inheritedBy(item);
   const of: Record<string, unknown> = {};
   for (const name in cause) if (!NOT_INHERITED.has(name)) of[name] = cause[name];
-  const stored: { -readonly [Name in keyof StoredItem]: StoredItem[Name] } = { id, of, ...value };
+  const stored: { -readonly [Name in keyof StoredItem]: StoredItem[Name] } = { id, of, value };
+  if (dates !== undefined) stored.dates = dates;
   if (timeText !== null && timeText !== isoOf(timeMs)) stored.time = timeText;
   if (rankMs !== timeMs) stored.rankMs = rankMs;
   return stored;
