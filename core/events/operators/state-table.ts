@@ -197,7 +197,7 @@ export class StateTable implements StateStore {
   firstKeysVersion = 0;
   readonly #options: TableOptions;
   readonly #entries = new Map<string, Entry>();
-  /** The entry that was found last. Most are read and then put, and a clock's is read several times in a row. */
+  /** The entry that was found or added last. Most are read and then put, and a clock's is read several times in a row. */
   #found: Entry | undefined;
   #foundKey = '';
   /** Of the entries that have a value. */
@@ -579,6 +579,8 @@ export class StateTable implements StateStore {
       part,
     };
     this.#entries.set(key, entry);
+    this.#found = entry;
+    this.#foundKey = key;
     return entry;
   }
 
