@@ -146,7 +146,10 @@ const OPERATORS = {
     before: publishing(ORDER),
   },
   'open-day': operating({ use: 'window', options: { ...DAY, ...IDLE } }),
-  'open-day-at-its-start': operating({ use: 'window', options: { ...DAY, ...IDLE } }, AT_ITS_START),
+  'open-day-at-its-start': {
+    ...operating({ use: 'window', options: { ...DAY, ...IDLE } }, AT_ITS_START),
+    since: '0.1.1',
+  },
   'open-session': operating({ use: 'window', options: { session: { gapMs: HOUR_MS }, ...IDLE } }),
 } satisfies Record<string, Feeder>;
 
