@@ -118,6 +118,12 @@ export const NOTICE_KINDS = {
       "If that key never pauses, as a monitor or a crawler, filter it out before the window. Or remove time: 'start', so that later steps don't wait.",
     isLogged: 'once',
   },
+  'busy-thread': {
+    label: 'Busy thread',
+    advice:
+      'If that slows your server or the pipeline, set threads: definePipeline(name, build, { threads: 2, file: import.meta.url }), or in its entry of the rc file.',
+    isLogged: 'once',
+  },
   'idle-threads': {
     label: 'Idle threads',
     advice: 'If the pipeline is fast enough as it is, lower threads.',

@@ -30,12 +30,14 @@ export class LongPasses {
 
   /** Like `Applier.apply`. */
   apply(act: Act, options: ApplyOptions): Applied {
-    const { chain, badResults } = this.#parts;
+    const { chain, badResults, busy } = this.#parts;
     this.#sinceMs = null;
     this.isCut = false;
     // Otherwise a result fails with its event, or the call has to repeat its trial exactly.
     if (badResults.areGivenUp && options.output.results?.isCareful !== true) chain.isTimeUp = this.#isTimeUp;
+    busy?.onRun();
     const outcome = this.#applier.apply(act, options);
+    busy?.onYield();
     chain.isTimeUp = undefined;
     this.isCut &&= outcome === 'applied' && chain.hasMoreDue;
     return outcome;

@@ -1,6 +1,7 @@
 /** Creates the parts of a pipeline's operator runner from its configuration. */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { BusyThread } from '../../../../core/events/notices/busy-thread.ts';
 import { completing, type FollowNotices, ofStep } from '../../../../core/events/notices/remarks.ts';
 import { loggedNames } from '../../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
@@ -13,7 +14,7 @@ import type { StepContext } from '../../../../core/hooks/steps.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { type CheckedPipeline, makeStep } from '../../base/config/check-pipelines.ts';
+import { type CheckedPipeline, makeStep, stepThreadsOf } from '../../base/config/check-pipelines.ts';
 import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
 import { builtInUrl } from '../../base/plugins/built-in.ts';
 import { OperatorStates } from '../../base/state/operator-states.ts';
@@ -87,7 +88,8 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   const onMissingRow = (): void => {
     misses.count += 1;
   };
-  const links = await makeLinks(parts, { ...context, onMissingRow }, services.notices.until(closing.signal));
+  const follow = completing(services.notices.until(closing.signal), (remark) => ({ ...remark, pipeline }));
+  const links = await makeLinks(parts, { ...context, onMissingRow }, follow);
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
@@ -125,7 +127,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     calls: await makeCalls(parts, links, services),
     newRoomCheck: () => roomCheckOf(intake),
   };
-  const site = parts.threads?.siteOf(steps) ?? new LocalSite(steps);
+  const site = parts.threads?.siteOf(steps) ?? new LocalSite({ ...steps, busy: watchBusy(checked, seams, follow) });
   return new OperatorRunner({
     ...steps,
     pipeline,
@@ -149,11 +151,10 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
 async function makeLinks(
   { checked: { config, operators }, wrap = (operator) => operator }: OperatorParts,
   context: StepContext,
-  follow: FollowNotices,
+  ofPipeline: FollowNotices,
 ): Promise<readonly ChainLink[]> {
   const links: ChainLink[] = [];
   const names = loggedNames(operators);
-  const ofPipeline = completing(follow, (remark) => ({ ...remark, pipeline: config.name }));
   for (const [at, step] of operators.entries()) {
     const { name, plugin, recipe } = step;
     // A definition is one operator, and names its steps itself.
@@ -181,6 +182,11 @@ async function makeCalls({ checked, intake }: OperatorParts, links: readonly Cha
     seams,
     aroundCall,
   });
+}
+
+function watchBusy(checked: CheckedPipeline, { clock }: Seams, follow: FollowNotices): BusyThread | undefined {
+  const couldMove = definedSteps(checked.config) !== null && stepThreadsOf(checked) === 0;
+  return couldMove ? new BusyThread(() => clock.elapsedMs(), follow) : undefined;
 }
 
 function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], signal: AbortSignal) {

@@ -1,6 +1,7 @@
 /** What running the operators takes, on any thread. */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { BusyThread } from '../../../../core/events/notices/busy-thread.ts';
 import type { ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
@@ -32,6 +33,8 @@ export interface StepParts {
   readonly replayClock: Pick<ReplayClock, 'beforeEvent'> | null;
   /** A worker thread notes each event, in case that ends it. */
   readonly onEvent?: (delivery: Delivery) => void;
+  /** Only for a definition that could move to worker threads. */
+  readonly busy?: BusyThread | undefined;
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;
   /** Null: output without a topic is an error, unless there is a handler. */
