@@ -18,7 +18,7 @@ t("only the definition that blocks the app's thread gets the notice, in status a
     '.threadkeeperrc.json': JSON.stringify({ ensemble, propagator: 'log', pipelines }),
   });
   const lines: string[] = [];
-  const app = await start({ cwd: project.path, env: {}, log: (line) => void lines.push(JSON.stringify(line)) });
+  const app = await start({ cwd: project.path, env: {}, log: (...parts) => void lines.push(parts.join(' ')) });
   try {
     await app.publish('in', Array(30).fill({ type: 'seen', partitionkey: 'ada', data: 1 }));
     for (const name of ['slow', 'moved', 'light']) await app.catchUp(name);

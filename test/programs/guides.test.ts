@@ -42,7 +42,8 @@ async function printed(program: ThreadkeeperProcess, pattern: RegExp): Promise<R
 const RUNS = [
   ['docs/threads.md', '## Change the number of threads'],
   ['docs/threads.md', '## The file'],
-  ['docs/live-tables.md', '## Other tables'],
+  ['docs/threads.md', '**In the reference'],
+  ['docs/live-tables.md', '**In the reference'],
   ['docs/own-thread.md', '**In the reference'],
   ['docs/operators.md', '## A handler after operators'],
   ['docs/plugin-options.md', '## Publish a plugin'],
