@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setEnvironmentData } from 'node:worker_threads';
 import { loadBuild } from '../release/oracle/build.ts';
-import { planOf } from '../release/oracle/plan.ts';
+import { type Definition, planOf } from '../release/oracle/plan.ts';
 import { playHalf } from '../release/oracle/play.ts';
 import { Prng } from '../simulation/prng.ts';
 import { THIS_CHECKOUT } from '../support/releases.ts';
@@ -15,7 +15,8 @@ import type { Shared } from './threaded-definitions.ts';
 
 const [seed = 0, threads = 0, half] = process.argv.slice(2, 5).map(Number);
 const folder = process.argv[5] ?? '';
-const plan = planOf(seed);
+const drawn = planOf(seed);
+const plan = { ...drawn, definitions: drawn.definitions.map(withOneOrder) };
 const cells = () => new Int32Array(new SharedArrayBuffer(4 * plan.definitions.length));
 const shared: Shared = { seed, threads, broken: cells(), fuses: cells(), ends: cells() };
 const dice = new Prng(seed + threads);
@@ -35,3 +36,17 @@ await playHalf(await loadBuild(THIS_CHECKOUT), plan, half === 0 ? 0 : 1, folder,
     if (threads > 0 && half === 0) process.kill(process.pid, 'SIGKILL');
   },
 });
+
+/**
+ * An expired event is settled before its turn. After a kill, it no longer holds up the earlier times behind it in a merge, with or
+ * without threads (input-ledger.ts). Both orders are valid, so the backlog that is cut has no such event.
+ */
+function withOneOrder(definition: Definition): Definition {
+  const { isMerged, backlog } = definition;
+  if (!isMerged || !backlog?.isBegun) return definition;
+  const events = Object.entries(backlog.events).map(([topic, all]) => [
+    topic,
+    all.filter(({ expiresat }) => expiresat === undefined),
+  ]);
+  return { ...definition, backlog: { ...backlog, events: Object.fromEntries(events) } };
+}

@@ -265,6 +265,33 @@ t('on Kafka, a thread writes its live entries again, and an empty disk restores 
   }
 });
 
+t('on Kafka, partitions move between the threads of two processes while events come', async () => {
+  const cluster = await startTestEnsemble({ kafka: true });
+  const propagator = { use: 'kafka', options: { brokers: cluster.kafka.bootstrapServers } };
+  const begin = (name: string) =>
+    run({ flow: COUNT }, { threads: 2 }, { propagator, ensemble: { connect: cluster.connectString, name } });
+  let rounds = 0;
+  const untilEachThreadHas = (count: number) =>
+    eventually(async () => {
+      await publish(10);
+      rounds += 10;
+      const { threads } = (await app.status()).pipelines.pipelines.find(({ name }) => name === 'flow') ?? {};
+      return threads?.every(({ partitions }) => partitions.length === count);
+    });
+  await begin('first');
+  const first = app;
+  try {
+    await untilEachThreadHas(2);
+    await begin('second');
+    await untilEachThreadHas(1);
+    await Promise.all([first.stop(), untilEachThreadHas(2)]);
+    assert.equal(await kept(), [rounds]);
+  } finally {
+    await Promise.all([first.stop(), app.stop()]);
+    await cluster.close();
+  }
+});
+
 t("state on a topic in memory stays on the app's thread, and a notice says so", async () => {
   await run({ flow: WHERE }, { threads: 2 }, { propagator: 'memory' });
   await publish();

@@ -35,6 +35,8 @@ export class TimeOrders {
   readonly #countsLate: () => boolean;
   /** Null until something is ordered. -Infinity only ends the pin. */
   #toMs: number | null = null;
+  /** The order that the running tick has in its limits. A later one may come while it waits for its thread. */
+  #preparedMs: number | null = null;
   #stages = new WeakMap<PartitionState, number>();
   /** Their stage ends with the commit of the running tick. */
   #ending: PartitionState[] = [];
@@ -79,6 +81,7 @@ export class TimeOrders {
   prepare(states: Iterable<PartitionState>): void {
     const [toMs, countsLate] = [this.#toMs, this.#countsLate()];
     this.#known = [...states];
+    this.#preparedMs = toMs;
     for (const state of this.#known) {
       for (const [stage, { at }] of this.#ticking.entries()) {
         const limits = state.tables[at]?.limits;
@@ -116,7 +119,7 @@ export class TimeOrders {
 
   /** After a tick that has left nothing due in the partition. */
   onTicked(state: PartitionState): void {
-    if (this.isClosing(state)) this.#ending.push(state);
+    if (this.#preparedMs === this.#toMs && this.isClosing(state)) this.#ending.push(state);
   }
 
   onTickFailed(message: string): void {

@@ -154,7 +154,9 @@ export class ThreadSite implements StepSite {
   async countDue(place: TablePlace, toMs: number, max: number): Promise<number> {
     const { state } = place;
     if (!(state instanceof RemoteState)) return await this.#local.countDue(place, toMs, max);
-    return await state.session.link.ask('countDue', state.id, toMs, max);
+    // As on this thread, a partition that is being loaded again is not counted.
+    if (!this.#parts.states.has(state)) return 0;
+    return (await state.session.unlessLost(state.session.link.ask('countDue', state.id, toMs, max))) ?? 0;
   }
 
   /** Whether the results of their calls are on the thread of the table. If not, the calls begin again. */
