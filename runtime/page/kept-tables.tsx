@@ -51,7 +51,7 @@ interface LiveTableProps {
 }
 
 function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.Element {
-  const { items, problem, pager } = usePages<{ readonly key: string; readonly state?: unknown }>(
+  const { items, isFirst, problem, pager } = usePages<{ readonly key: string; readonly state?: unknown }>(
     'keys.states',
     { pipeline: table, prefix, limit: KEYS_SHOWN },
     { everyMs: 1000 },
@@ -70,7 +70,9 @@ function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.E
   return (
     <>
       <Pending answer={items} problem={problem} />
-      {rows !== undefined && <Values caption={table} head="Key" rows={rows} empty={empty} />}
+      {rows !== undefined && (
+        <Values caption={table} head="Key" rows={rows} empty={isFirst ? empty : 'No more keys.'} />
+      )}
       {pager}
       {hasHistory && charted !== undefined && <KeyHistory key={charted} table={table} name={charted} />}
     </>
@@ -79,7 +81,7 @@ function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.E
 
 function KeyHistory({ table, name: key }: { readonly table: string; readonly name: string }): JSX.Element {
   const request = { pipeline: table, key, limit: WINDOWS_SHOWN, reverse: true };
-  const { items, problem, pager } = usePages<{ readonly name: string; readonly value: unknown }>(
+  const { items, isFirst, problem, pager } = usePages<{ readonly name: string; readonly value: unknown }>(
     'keys.history',
     request,
   );
@@ -111,7 +113,12 @@ function KeyHistory({ table, name: key }: { readonly table: string; readonly nam
         ))}
       </div>
       {items !== null && (wantsList || charted.length === 0) && (
-        <Values caption={`Windows of ${key}`} head="Window" rows={rows} empty="This key has no windows." />
+        <Values
+          caption={`Windows of ${key}`}
+          head="Window"
+          rows={rows}
+          empty={isFirst ? 'This key has no windows.' : 'No older windows.'}
+        />
       )}
       {pager}
     </section>
