@@ -93,6 +93,20 @@ t('the start refuses the program itself, a missing file, and a file without the 
   assert.match(hidden, /work\.mjs does not export it/);
 });
 
+t('a stream in the program itself starts without the options that its refusal names', async () => {
+  const said = await run(`
+    import { definePipeline } from 'threadkeeper/streams';
+    const options = { file, threads: 2 };
+    const define = () => definePipeline('own', (from) => from('in').keep(), options);
+    const makeApp = () => defineApp({ handlers: [define()], config: { ensemble }, log() {} });
+    const refusal = await makeApp().start().catch(String);
+    for (const name of refusal.split('Without')[1].match(/file|threads/g)) delete options[name];
+    const app = makeApp();
+    console.log(await app.start().then(() => 'started', String));
+    await app.stop();`);
+  assert.is(said, 'started');
+});
+
 t('threads without a file, and a relative file, are ignored with a warning', async () => {
   const said = await run(`
     const handlers = [defineHandler({ name: 'a', threads: 2, create }), defineHandler({ name: 'b', file: 'b.js', create })];

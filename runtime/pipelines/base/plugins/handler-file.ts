@@ -20,7 +20,7 @@ import { programFiles } from './source-files.ts';
 
 const OWN_FILE =
   'export it from a file of its own, which your program imports. If you bundle, make that file a separate entry point, and keep it out of the main bundle';
-const ON_MAIN_THREAD = 'Without `file`, it runs on the main thread';
+const ON_MAIN_THREAD = 'Without `file` and `threads`, it runs on the main thread';
 
 /** Where worker threads find a plugin. @throws PluginError if they must not import its `file`, or cannot */
 export function threadSourceOf(source: PluginSource): PluginSource {
