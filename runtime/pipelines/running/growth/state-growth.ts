@@ -12,6 +12,7 @@ import type { Growth } from '../../../../core/events/operators/growth-plan.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { forgetKeyPartitions } from '../../../../core/hooks/keyed-operators.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { HandlerWatches } from '../../base/handler/watches.ts';
 import type { GrowthHold } from '../sink/sink-parts.ts';
 import type { GrowthParts } from './parts.ts';
@@ -87,7 +88,7 @@ export class StateGrowth implements GrowthHold {
     const { sink, services } = this.parts;
     this.look();
     while (this.isHolding || (await this.znode.read()).growth?.id === id) {
-      services.draining.throwIfAborted();
+      if (services.draining.aborted) throw runtimeClosedError();
       await services.seams.clock.wait(LOOK_MS, sink.closing);
     }
   }
