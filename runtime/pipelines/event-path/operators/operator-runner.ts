@@ -97,7 +97,9 @@ export class OperatorRunner implements HandlerRunner {
   get batchesPerCommit(): number {
     const { stage, gathering } = this.#parts;
     if (stage !== null) return 1;
-    return gathering.batchesPerCommit(Math.max(0, ...this.#running.values()), this.#times.meanMs ?? Infinity);
+    // Batches that run side by side end that much more often.
+    const meanMs = (this.#times.meanMs ?? Infinity) / Math.max(1, this.#running.size);
+    return gathering.batchesPerCommit(Math.max(0, ...this.#running.values()), meanMs);
   }
 
   get freeEvents(): number {

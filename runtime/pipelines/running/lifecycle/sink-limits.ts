@@ -6,7 +6,7 @@
 
 import { CREDITS_PER_SLOT } from '../../../../core/events/scheduling/index-plan.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
-import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import { type CheckedPipeline, stepThreadsOf } from '../../base/config/check-pipelines.ts';
 import { HandlerWatches } from '../../base/handler/watches.ts';
 import type { Sink } from '../sink/sink.ts';
 
@@ -67,6 +67,10 @@ export function inFlightMaxOf(
   // One batch fills while the one before it is committed. Without the wait, a program may rely on the default to keep what a batch
   // emits within one transaction.
   const filling = handler?.config.batchWaitMs ? 2 * handler.config.batchMax : 0;
-  const wanted = Math.max(CREDITS_PER_SLOT * slots, filling);
+  const wanted = Math.max(
+    CREDITS_PER_SLOT * slots,
+    filling,
+    OPERATORS_IN_FLIGHT * stepThreadsOf({ config, operators }),
+  );
   return config.inFlightMax ?? Math.max(least, Math.min(IN_FLIGHT.max, wanted));
 }
