@@ -60,11 +60,12 @@ export async function streamsBench(options: BenchOptions): Promise<void> {
   for (const query of new Set(loads.map(queryOf))) {
     const tasks = loads.filter((load) => queryOf(load) === query).map(taskOf);
     await inTurns(tasks.flatMap((task) => sides.map((side) => measuring(side, task, options.directory))));
+    // A later query may fail.
+    writeSamples('streams', { taken, sides });
   }
   const title = only === '' ? 'Streams' : `Streams: ${only.split('|').join(', ')}`;
   const text = [`## ${title}`, showConditions(taken), tableOf(sides)].join('\n\n');
   process.stdout.write(`${text}\n\n${AIMS}\n`);
-  writeSamples('streams', { taken, sides });
   if (options.record) recordSection(title.toLowerCase().replace(/\W+/g, '-'), text);
 }
 

@@ -90,7 +90,7 @@ public class BidQueries {
         emit(bids.processValues(Numbering::new, STORE));
       }
       case "join" -> emit(bids.mapValues(BidQueries::priceOf).join(bidsIn(builder, "payments").mapValues(BidQueries::priceOf),
-          (ValueJoiner<Long, Long, Long>) Long::sum, JoinWindows.ofTimeDifferenceAndGrace(size, size), StreamJoined.with(TEXT, Serdes.Long(), Serdes.Long())));
+          (ValueJoiner<Long, Long, Long>) Long::sum, JoinWindows.ofTimeDifferenceAndGrace(size, Duration.ofMillis(task.graceMs)), StreamJoined.with(TEXT, Serdes.Long(), Serdes.Long())));
       default -> throw new IllegalArgumentException("unknown query " + task.query);
     }
     return builder.build();

@@ -35,8 +35,8 @@ export async function measureKafkaStreams(
   try {
     const allRounds = WARM_UP_ROUNDS + rounds;
     const flags = ['-Xmx1g', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error', ...classPath];
-    // A new key mixes the times of the old partitions. With a grace of one round, no bid is late.
-    const graceMs = load === 'rekeyed' || load === 'early' ? bids : 0;
+    // A new key mixes the times of the old partitions, and a join may read one input ahead. With a grace of one round, no bid is late.
+    const graceMs = ['rekeyed', 'early', 'join'].includes(load) ? bids : 0;
     const settings = {
       ...{ query: load, address: broker.address, brokerPid: broker.pid, directory, partitions: PARTITIONS },
       ...{ windowMs: WINDOW_MS, hopMs: HOP_MS, graceMs, bids, rounds: allRounds, warmUpRounds: WARM_UP_ROUNDS },
