@@ -2,14 +2,14 @@
  * The short form of a record in a definition's change log. The binding's headers would repeat the key, and take more room than most
  * entries. So such a record has one header, with its id:
  *
- *     key: [0,"steps","…"]    value: the entry as JSON, or none    threadkeeper-entry: <id>
+ *     key: [0,"steps","…"]    value: the entry as JSON, or none    tk-entry: <id>
  *
  * It reads back as the event that it was written from. No user's event is written this way, because a completed event has a time.
  */
 
 import type { CloudEvent } from './envelope.ts';
 
-export const ENTRY_HEADER = 'threadkeeper-entry';
+export const ENTRY_HEADER = 'tk-entry';
 export const STATE_TYPE = 'threadkeeper.state';
 const SOURCE = 'threadkeeper:entry';
 

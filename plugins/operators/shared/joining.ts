@@ -11,6 +11,7 @@ import {
   type StateStore,
   type TickScope,
   timeKey,
+  timeOfKey,
   warnOnce,
 } from 'threadkeeper/plugin';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
@@ -49,17 +50,20 @@ interface Arrival<Payload> {
 
 export type Buffered<Payload> = Payload & { readonly side: Side; readonly isMatched: boolean };
 
+/** With the name of its entry, which is not stored in it. */
+export type Found<Payload> = Buffered<Payload> & { readonly place: string };
+
 interface Joined<Payload> {
   /** The values that have expired without a partner, and are emitted on their own. They go first. */
-  readonly alone: readonly Buffered<Payload>[];
+  readonly alone: readonly Found<Payload>[];
   /** By time. Null: the value is late. */
-  readonly partners: readonly Buffered<Payload>[] | null;
+  readonly partners: readonly Found<Payload>[] | null;
   readonly watermarkMs: number;
 }
 
 interface Expired<Payload> {
-  /** By time. */
-  readonly events: readonly Buffered<Payload>[];
+  /** Those without a partner, by time. */
+  readonly events: readonly Found<Payload>[];
   /** The lowest watermark at which they all expire; -Infinity if nothing waits. */
   readonly reachedMs: number;
   readonly hasMore: boolean;
@@ -101,7 +105,7 @@ export class Joining<Payload> {
   }
 
   /** @returns the values that have expired without a partner, and are emitted on their own */
-  tick(scope: TickScope): readonly Buffered<Payload>[] {
+  tick(scope: TickScope): readonly Found<Payload>[] {
     const expired = this.#buffer.expire(scope.state, this.#clock.atTick(scope));
     this.#clock.keep(scope.state, expired.reachedMs);
     if (expired.hasMore) scope.tickAgain?.();
@@ -122,18 +126,18 @@ export class Joining<Payload> {
     key: string,
     state: StateStore,
     max: number,
-    show: (payload: Payload) => Omit<InspectedItem, 'kind'>,
+    show: (found: Found<Payload>) => Omit<InspectedItem, 'kind'>,
   ): readonly InspectedItem[] {
     return (['left', 'right'] as const)
       .flatMap((side) => state.range(keyPlace(side, key) + SEPARATOR, keyPlace(side, key) + AFTER, max))
-      .map(([, value]) => {
-        const waiting = value as Buffered<Payload>;
+      .map(([place, value]) => {
+        const waiting = { place, ...(value as Buffered<Payload>) };
         return { kind: `${waiting.side} event, ${waiting.isMatched ? 'matched' : 'waiting'}`, ...show(waiting) };
       });
   }
 
-  #aloneIn({ events }: Expired<Payload>): readonly Buffered<Payload>[] {
-    return events.filter(({ side, isMatched }) => !isMatched && this.goesAlone(side));
+  #aloneIn({ events }: Expired<Payload>): readonly Found<Payload>[] {
+    return events.filter(({ side }) => this.goesAlone(side));
   }
 
   #outlook(state: StateStore): ReturnType<TimedOperator['outlook']> {
@@ -204,7 +208,7 @@ class JoinBuffer<Payload> {
     state: StateStore,
     { side, key, timeMs, source, id, payload }: Arrival<Payload>,
     watermarkMs: number,
-  ): readonly Buffered<Payload>[] | null {
+  ): readonly Found<Payload>[] | null {
     // Older events may still be stored because much was due at once. The result must not depend on that.
     const oldestMs = watermarkMs - this.#withinMs;
     const own = keyPlace(side, key);
@@ -222,7 +226,7 @@ class JoinBuffer<Payload> {
     const partners = state.range(from, below).map(([place, value]) => {
       const partner = value as Buffered<Payload>;
       if (!partner.isMatched) state.put(place, { ...partner, isMatched: true });
-      return partner;
+      return { place, ...partner };
     });
     if (timeMs < oldestMs) return partners.length === 0 ? null : partners;
     const place = own + SEPARATOR + timeKey(timeMs) + SEPARATOR + source + SEPARATOR + id;
@@ -244,11 +248,11 @@ class JoinBuffer<Payload> {
   /** Removes events that can no longer find a partner. */
   expire(state: StateStore, watermarkMs: number): Expired<Payload> {
     const { entries, reachedMs, hasMore } = EXPIRIES.takeDue(state, watermarkMs - this.#withinMs - 1);
-    const events: Buffered<Payload>[] = [];
+    const events: Found<Payload>[] = [];
     for (const { rest: place } of entries) {
       const waiting = state.get(place) as Buffered<Payload> | undefined;
       state.delete(place);
-      if (waiting !== undefined) events.push(waiting);
+      if (waiting?.isMatched === false) events.push({ place, ...waiting });
     }
     return { events, reachedMs: reachedMs + this.#withinMs + 1, hasMore };
   }
@@ -260,6 +264,12 @@ function countIn(state: StateStore, from: string, below: string): number {
 
 export function keyOfJoinEntry(name: string): string | null {
   return (EXPIRIES.restOf(name) ?? name).split(SEPARATOR)[1] ?? null;
+}
+
+/** Only for a key and an id without `SEPARATOR`. */
+export function arrivalAt(place: string): Pick<Arrival<unknown>, 'key' | 'timeMs' | 'id'> {
+  const [, key = '', time = '', ...rest] = place.split(SEPARATOR);
+  return { key, timeMs: timeOfKey(time), id: rest.at(-1) ?? '' };
 }
 
 function keyPlace(side: Side, key: string): string {

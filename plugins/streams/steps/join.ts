@@ -7,14 +7,15 @@ import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { parseIsoTime } from '../../../core/kit/iso-time.ts';
 import {
-  type Buffered,
+  arrivalAt,
+  type Found,
   idOfPair,
   JOIN_EFFECTS,
   Joining,
   keyOfJoinEntry,
   type Side,
 } from '../../operators/shared/joining.ts';
-import { type Item, ownItem, timeTextOf } from '../item.ts';
+import { type Item, isoOf, ownItem, timeTextOf } from '../item.ts';
 import {
   late,
   NAME_OPTION,
@@ -34,6 +35,7 @@ import { withBacklog, withWaitingEntries } from './waiting.ts';
 
 const TYPE = 'join';
 const PER_KEY_MAX = 100_000;
+const PRINTABLE = /^[ -~]*$/;
 
 const RULES = { withinMs: number({ ...SPAN, min: 0 }), unmatched: oneOf(['none', 'left', 'right', 'both'], 'none') };
 const OPTIONS = fields({ ...NAME_OPTION, ...RULES });
@@ -44,8 +46,8 @@ interface Half extends StoredValue {
   readonly time: string;
 }
 
-/** Release 0.1.2 has stored the whole event. */
-type Payload = Half | { readonly event: CloudEvent };
+/** Usually only the value, because its entry's name has the rest. Release 0.1.2 has stored the whole event. */
+type Payload = StoredValue | Half | { readonly event: CloudEvent };
 
 export const join = {
   ownType: TYPE,
@@ -65,7 +67,7 @@ function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSet
   const sides = followNotices && new JoinSides({ ...rules, left: {}, right: {} }, followNotices);
   const paired = (side: Side, own: Half, other: Half | null): Item =>
     side === 'left' ? pairOf(context, own, other) : pairOf(context, other, own);
-  const alone = (payload: Buffered<Payload>): Output => ({
+  const alone = (payload: Found<Payload>): Output => ({
     type: 'result',
     item: paired(payload.side, halfIn(payload), null),
     canWait: true,
@@ -74,18 +76,19 @@ function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSet
     apply(item, scope, position) {
       const { id, key, timeMs } = item;
       const side = position === 0 ? 'left' : 'right';
-      const payload: Half = { id, key, time: timeTextOf(item), ...storedValue(item.value, 'the value') };
+      const stored = storedValue(item.value, 'the value');
+      const half: Half = { id, key, time: timeTextOf(item), ...stored };
       sides?.see(side, side, timeMs);
-      if (key === '')
-        return joining.goesAlone(side) ? passed(paired(side, payload, null)) : withoutKey(item, discarded);
+      if (key === '') return joining.goesAlone(side) ? passed(paired(side, half, null)) : withoutKey(item, discarded);
       definition.record(scope.state);
       checkPartition(key, scope.partition);
+      const payload = isNamedByEntry(half, timeMs) ? stored : half;
       const arrival = { side, key, timeMs, source: item.cause.source, id, payload } as const;
       const joined = joining.add(arrival, advanced(scope), timeForKey(key, scope));
       invariant(joined !== null, 'E544: only the step from finds a value too early');
       const outputs = joined.alone.map(alone);
       if (joined.partners === null) return [...outputs, ...late(item, joined.watermarkMs, discarded)];
-      for (const other of joined.partners) outputs.push({ type: 'next', item: paired(side, payload, halfIn(other)) });
+      for (const other of joined.partners) outputs.push({ type: 'next', item: paired(side, half, halfIn(other)) });
       return outputs;
     },
     takeDue(scope) {
@@ -103,10 +106,19 @@ function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSet
   };
 }
 
-function halfIn(payload: Payload): Half {
-  if (!('event' in payload)) return payload;
-  const { id, partitionkey: key = '', time = '', data: value = null } = payload.event;
-  return { id, key, time, value };
+/** Whether its entry's name gives back its id, key and time, letter for letter. */
+function isNamedByEntry({ id, key, time }: Half, timeMs: number): boolean {
+  return PRINTABLE.test(id) && PRINTABLE.test(key) && timeMs >= 0 && time === isoOf(timeMs);
+}
+
+function halfIn(found: Found<Payload>): Half {
+  if ('id' in found) return found;
+  if ('event' in found) {
+    const { id, partitionkey: key = '', time = '', data: value = null } = found.event;
+    return { id, key, time, value };
+  }
+  const { id, key, timeMs } = arrivalAt(found.place);
+  return { id, key, time: isoOf(timeMs), ...found };
 }
 
 /** It has the time of the later value. */

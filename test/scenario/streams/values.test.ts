@@ -45,6 +45,25 @@ t('a total that add has changed in place before it throws stays as it was, and s
   assert.equal(valuesIn('out'), [[1], [1, 2], [3]]);
 });
 
+t('a value that has waited in a join still has its id, its key and the spelling of its time', async () => {
+  const alone = definePipeline('alone', (from) =>
+    from(numbers).join(from('others'), { withinMs: 1000, unmatched: 'left' }).to('out'),
+  );
+  await run(alone);
+  const sent = [
+    { ...at(0, 'plain', 1), id: 'one' },
+    { ...at(1, 'Zoë', 2), id: 'two' },
+    { ...at(2, 'plain', 3), id: 'fünf' },
+    { ...at(3, 'plain', 4), id: 'four', time: timeAt(3).replace('.000Z', '+00:00') },
+  ];
+  await topology.publish(numbers, sent);
+  await topology.advanceTime('alone', timeAt(60));
+  assert.equal(
+    eventsIn('out').map(({ id, partitionkey, time, data }) => [id, partitionkey, time, data]),
+    sent.map(({ id, partitionkey, time, data }) => [`${id}+`, partitionkey, time, { left: data, right: null }]),
+  );
+});
+
 t("a value that has waited still has its event's attributes, and the spelling of its time", async () => {
   const later = definePipeline('later', (from) =>
     from(numbers, { outOfOrderMs: 5000 })
