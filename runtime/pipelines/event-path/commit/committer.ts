@@ -18,7 +18,7 @@
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
-import { JoinedChanges } from '../../../../core/events/operators/joined-changes.ts';
+import { countChanges, JoinedChanges } from '../../../../core/events/operators/joined-changes.ts';
 import { countIn } from '../../../../core/events/records/event-range.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
@@ -34,7 +34,7 @@ import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../kit/retry.ts';
-import { TURN_MS } from '../../../kit/take-turn.ts';
+import { isTurnOver, TURN_MS, takeTurn } from '../../../kit/take-turn.ts';
 import { runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
@@ -71,6 +71,8 @@ import { LeftError, Outbox } from './outbox.ts';
 const GROUP_ZNODES_MAX = 500;
 /** Between these bounds, the time that a transaction takes of this thread decides how many commits it has. */
 const GROUP_COMMITS = { min: 64, max: 4096 };
+/** So many records of operators take a turn to build, and another to encode. The host gets in before each (E374). */
+const LARGE_RECORDS = 1000;
 
 export interface Replies {
   /** The name by which requests address this pipeline. */
@@ -498,7 +500,7 @@ export class Committer implements Commits, HeldCommits {
 
   /** Gathers what the group's transaction will write. It throws if any of that can never be committed. */
   async #compose(group: readonly Commit[]): Promise<Composed> {
-    const { topics, letters, pipeline, intake } = this.#options;
+    const { topics, letters, pipeline, intake, seams } = this.#options;
     const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
     if (this.#options.lookUpTopics !== null) await this.#options.lookUpTopics(group);
     for (const commit of group) {
@@ -510,8 +512,11 @@ export class Committer implements Commits, HeldCommits {
     const from = intake.subscription.isTransactional ? null : intake.topic;
     const changes = changeRecordsOf(group);
     const isEmpty = emitted.length === 0 && changes === undefined;
+    const isLarge = recordsOfOperatorsIn(group) >= LARGE_RECORDS;
+    if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
     const emission = isEmpty ? NO_EMISSION : await topics.emissionOf(emitted, pipeline, from, changes);
     if (typeof emission === 'string') throw new Error(emission);
+    if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
     const publishes = [...emission.publishes];
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost, this.#options.signal)));
     const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
@@ -707,4 +712,13 @@ function isFinal({ isLater }: Reply): boolean {
 function isRetried(commit: Commit): boolean {
   if (commit.type === 'records') return commit.isRetried;
   return commit.type === 'dropped' || (commit.type === 'given-up' && !commit.hasResult);
+}
+
+function recordsOfOperatorsIn(group: readonly Commit[]): number {
+  let records = 0;
+  for (const commit of group) {
+    const tables = batchOf(commit)?.changes?.tables;
+    if (tables !== undefined) records += countChanges(tables) + (commit.result.events?.length ?? 0);
+  }
+  return records;
 }
