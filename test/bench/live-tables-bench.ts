@@ -39,7 +39,7 @@ export async function liveTablesBench(options: BenchOptions): Promise<void> {
     '## Live tables',
     showConditions(taken),
     method,
-    markdownTable([['', 'measured', 'target'], ...rows]),
+    markdownTable([['', 'measured', 'aim'], ...rows]),
   ].join('\n\n');
   process.stdout.write(`${text}\n`);
   if (options.record) recordSection('live-tables', text);

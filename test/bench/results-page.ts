@@ -40,7 +40,7 @@ function commitsOf(page: string): string {
   return `The tables measure different commits: ${each.join('; ')}.`;
 }
 
-/** Drops a table's last column if it has floors or aims. They guide our work, and a reader could take them for results. */
+/** Drops a table's last columns if they have floors or aims. They guide our work, and a reader could take them for results. */
 function withoutGoals(block: string): string {
-  return GOALS_HEAD.test(block) ? block.replace(LAST_CELL, '') : block;
+  return GOALS_HEAD.test(block) ? withoutGoals(block.replace(LAST_CELL, '')) : block;
 }
