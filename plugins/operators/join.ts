@@ -41,7 +41,7 @@ import {
 } from 'threadkeeper/plugin';
 import { JoinSides } from '../../core/events/notices/join-sides.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
-import { type Buffered, idOfPair, JOIN_EFFECTS, Joining, keyOfJoinEntry, type Side } from './shared/joining.ts';
+import { type Found, idOfPair, JOIN_EFFECTS, Joining, keyOfJoinEntry, type Side } from './shared/joining.ts';
 
 const ms = { min: 0, max: 1e12, whole: true };
 
@@ -103,7 +103,7 @@ export default defineOperator({
     const sides = followNotices && new JoinSides(options, followNotices);
     const paired = (side: Side, event: CloudEvent, other: CloudEvent | null) =>
       output(side === 'left' ? pair(event, other, type) : pair(other, event, type));
-    const alone = ({ side, event }: Buffered<WaitingEvent>) => ({ ...paired(side, event, null), isResult: true });
+    const alone = ({ side, event }: Found<WaitingEvent>) => ({ ...paired(side, event, null), isResult: true });
     return {
       keyOfEntry: keyOfJoinEntry,
       timed: joining.timed,

@@ -34,7 +34,7 @@ interface JoinRules {
   readonly idleMs: number | null;
   readonly aheadMs: number;
   readonly holds: Holds;
-  /** An entry of the index repeats its place as its value, which nothing reads. Only the operator's stored format has that. */
+  /** An entry repeats its side, and one of the index its place, although their names have those. Only the operator's stored format has that. */
   readonly repeatsPlaces: boolean;
 }
 
@@ -48,10 +48,10 @@ interface Arrival<Payload> {
   readonly payload: Payload;
 }
 
-export type Buffered<Payload> = Payload & { readonly side: Side; readonly isMatched: boolean };
+type Stored<Payload> = Payload & { readonly isMatched: boolean };
 
-/** With the name of its entry, which is not stored in it. */
-export type Found<Payload> = Buffered<Payload> & { readonly place: string };
+/** With the name of its entry, and the side that the name says. */
+export type Found<Payload> = Stored<Payload> & { readonly place: string; readonly side: Side };
 
 interface Joined<Payload> {
   /** The values that have expired without a partner, and are emitted on their own. They go first. */
@@ -131,7 +131,7 @@ export class Joining<Payload> {
     return (['left', 'right'] as const)
       .flatMap((side) => state.range(keyPlace(side, key) + SEPARATOR, keyPlace(side, key) + AFTER, max))
       .map(([place, value]) => {
-        const waiting = { place, ...(value as Buffered<Payload>) };
+        const waiting = foundAt<Payload>(place, value);
         return { kind: `${waiting.side} event, ${waiting.isMatched ? 'matched' : 'waiting'}`, ...show(waiting) };
       });
   }
@@ -224,13 +224,14 @@ class JoinBuffer<Payload> {
     const from = others + SEPARATOR + timeKey(Math.max(oldestMs, timeMs - this.#withinMs));
     const below = others + SEPARATOR + timeKey(timeMs + this.#withinMs) + AFTER;
     const partners = state.range(from, below).map(([place, value]) => {
-      const partner = value as Buffered<Payload>;
+      const partner = value as Stored<Payload>;
       if (!partner.isMatched) state.put(place, { ...partner, isMatched: true });
-      return { place, ...partner };
+      return foundAt<Payload>(place, partner);
     });
     if (timeMs < oldestMs) return partners.length === 0 ? null : partners;
     const place = own + SEPARATOR + timeKey(timeMs) + SEPARATOR + source + SEPARATOR + id;
-    state.put(place, { side, ...payload, isMatched: partners.length > 0 });
+    const isMatched = partners.length > 0;
+    state.put(place, this.#repeatsPlaces ? { side, ...payload, isMatched } : { isMatched, ...payload });
     state.put(EXPIRIES.nameOf(timeMs, place), this.#repeatsPlaces ? place : 0);
     return partners;
   }
@@ -239,8 +240,8 @@ class JoinBuffer<Payload> {
   firstAloneMs(state: StateStore, goesAlone: (side: Side) => boolean): number {
     const oldest = EXPIRIES.peek(state, PEEK_MAX);
     const first = oldest.find(({ rest: place }) => {
-      const waiting = state.get(place) as Buffered<Payload> | undefined;
-      return waiting?.isMatched === false && goesAlone(waiting.side);
+      const waiting = state.get(place) as Stored<Payload> | undefined;
+      return waiting?.isMatched === false && goesAlone(sideAt(place));
     });
     return (first ?? oldest[PEEK_MAX - 1])?.timeMs ?? Infinity;
   }
@@ -250,9 +251,9 @@ class JoinBuffer<Payload> {
     const { entries, reachedMs, hasMore } = EXPIRIES.takeDue(state, watermarkMs - this.#withinMs - 1);
     const events: Found<Payload>[] = [];
     for (const { rest: place } of entries) {
-      const waiting = state.get(place) as Buffered<Payload> | undefined;
+      const waiting = state.get(place) as Stored<Payload> | undefined;
       state.delete(place);
-      if (waiting?.isMatched === false) events.push({ place, ...waiting });
+      if (waiting?.isMatched === false) events.push(foundAt(place, waiting));
     }
     return { events, reachedMs: reachedMs + this.#withinMs + 1, hasMore };
   }
@@ -270,6 +271,14 @@ export function keyOfJoinEntry(name: string): string | null {
 export function arrivalAt(place: string): Pick<Arrival<unknown>, 'key' | 'timeMs' | 'id'> {
   const [, key = '', time = '', ...rest] = place.split(SEPARATOR);
   return { key, timeMs: timeOfKey(time), id: rest.at(-1) ?? '' };
+}
+
+function foundAt<Payload>(place: string, stored: unknown): Found<Payload> {
+  return { place, side: sideAt(place), ...(stored as Stored<Payload>) };
+}
+
+function sideAt(place: string): Side {
+  return place.startsWith(LETTER.left) ? 'left' : 'right';
 }
 
 function keyPlace(side: Side, key: string): string {
