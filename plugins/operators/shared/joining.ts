@@ -14,7 +14,7 @@ import {
   timeOfKey,
   warnOnce,
 } from 'threadkeeper/plugin';
-import { TimeIndex } from '../../../core/events/operators/time-index.ts';
+import { type TimedEntry, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import type { Holds, TimedOperator } from '../../../core/events/operators/timed-operator.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 
@@ -174,6 +174,8 @@ const AFTER = '\u0001';
 const EXPIRIES = new TimeIndex({ prefix: `x${SEPARATOR}` });
 /** Each batch looks at so many of the oldest events at most. */
 const PEEK_MAX = 32;
+/** The value of an entry of the index whose name ends after the key. Most keys have one value on a side, so that is enough to find it. */
+const SHORT = 1;
 const LETTER: Readonly<Record<Side, string>> = { left: 'l', right: 'r' };
 const OTHER: Readonly<Record<Side, Side>> = { left: 'right', right: 'left' };
 
@@ -232,17 +234,18 @@ class JoinBuffer<Payload> {
     const place = own + SEPARATOR + timeKey(timeMs) + SEPARATOR + source + SEPARATOR + id;
     const isMatched = partners.length > 0;
     state.put(place, this.#repeatsPlaces ? { side, ...payload, isMatched } : { isMatched, ...payload });
-    state.put(EXPIRIES.nameOf(timeMs, place), this.#repeatsPlaces ? place : 0);
+    if (this.#repeatsPlaces) state.put(EXPIRIES.nameOf(timeMs, place), place);
+    else if (waiting === 0 && !key.includes(SEPARATOR)) state.put(EXPIRIES.nameOf(timeMs, own + SEPARATOR), SHORT);
+    else listInFull(state, { timeMs, own, place });
     return partners;
   }
 
   /** No event that may be emitted without a partner is earlier. */
   firstAloneMs(state: StateStore, goesAlone: (side: Side) => boolean): number {
     const oldest = EXPIRIES.peek(state, PEEK_MAX);
-    const first = oldest.find(({ rest: place }) => {
-      const waiting = state.get(place) as Stored<Payload> | undefined;
-      return waiting?.isMatched === false && goesAlone(sideAt(place));
-    });
+    const first = oldest.find((entry) =>
+      listedBy(entry, state).some(([place, waiting]) => !waiting.isMatched && goesAlone(sideAt(place))),
+    );
     return (first ?? oldest[PEEK_MAX - 1])?.timeMs ?? Infinity;
   }
 
@@ -250,13 +253,36 @@ class JoinBuffer<Payload> {
   expire(state: StateStore, watermarkMs: number): Expired<Payload> {
     const { entries, reachedMs, hasMore } = EXPIRIES.takeDue(state, watermarkMs - this.#withinMs - 1);
     const events: Found<Payload>[] = [];
-    for (const { rest: place } of entries) {
-      const waiting = state.get(place) as Stored<Payload> | undefined;
-      state.delete(place);
-      if (waiting?.isMatched === false) events.push(foundAt(place, waiting));
+    for (const entry of entries) {
+      for (const [place, waiting] of listedBy(entry, state)) {
+        state.delete(place);
+        if (!waiting.isMatched) events.push(foundAt(place, waiting));
+      }
     }
     return { events, reachedMs: reachedMs + this.#withinMs + 1, hasMore };
   }
+}
+
+type Listed = readonly (readonly [place: string, waiting: Stored<unknown>])[];
+
+/** What an entry of the index stands for. */
+function listedBy({ timeMs, rest, value }: TimedEntry, state: StateStore): Listed {
+  if (value === SHORT) {
+    const lead = rest + timeKey(timeMs);
+    return state.range(lead + SEPARATOR, lead + AFTER) as Listed;
+  }
+  const waiting = state.get(rest) as Stored<unknown> | undefined;
+  return waiting === undefined ? [] : [[rest, waiting]];
+}
+
+/** Values of one key and time need an entry each, because the index bounds how many expire at once. */
+function listInFull(state: StateStore, { timeMs, own, place }: { timeMs: number; own: string; place: string }): void {
+  const short = { timeMs, rest: own + SEPARATOR, value: SHORT };
+  const shortName = EXPIRIES.nameOf(timeMs, short.rest);
+  state.put(EXPIRIES.nameOf(timeMs, place), 0);
+  if (state.get(shortName) !== SHORT) return;
+  state.delete(shortName);
+  for (const [other] of listedBy(short, state)) state.put(EXPIRIES.nameOf(timeMs, other), 0);
 }
 
 function countIn(state: StateStore, from: string, below: string): number {

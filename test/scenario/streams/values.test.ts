@@ -64,6 +64,22 @@ t('a value that has waited in a join still has its id, its key and the spelling 
   );
 });
 
+t('values of one key and time leave a join once each, in the order of their ids', async () => {
+  const alone = definePipeline('alone', (from) =>
+    from(numbers).join(from('others'), { withinMs: 1000, unmatched: 'left' }).to('out'),
+  );
+  await run(alone);
+  await topology.publish(
+    numbers,
+    ['b2', 'c1', 'b1', 'a1', 'b3'].map((id) => ({ ...at(0, id.charAt(0), 1), id })),
+  );
+  await topology.advanceTime('alone', timeAt(60));
+  assert.equal(
+    eventsIn('out').map(({ id }) => id),
+    ['a1+', 'b1+', 'b2+', 'b3+', 'c1+'],
+  );
+});
+
 t("a value that has waited still has its event's attributes, and the spelling of its time", async () => {
   const later = definePipeline('later', (from) =>
     from(numbers, { outOfOrderMs: 5000 })
