@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Kafka, logLevel } from 'kafkajs';
+import { type Admin, Kafka, logLevel, type Transaction } from 'kafkajs';
 import { startTestEnsemble } from 'threadkeeper/testing';
 import { fetchKafkaJars, sharedApacheKafka } from '../../support/apache-kafka.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -18,14 +18,22 @@ const topic = 'aborted-records';
 /** Both transactions have begun before it. kafkajs opens only one for each record that it reads. */
 const START = '2';
 
-async function writeTwoAborted(kafka: Kafka): Promise<void> {
+/** Apache Kafka responds before it writes the marker, and the order of the markers decides which transaction kafkajs opens. */
+async function abortInLog(transaction: Transaction, admin: Admin): Promise<void> {
+  const end = async () => Number((await admin.fetchTopicOffsets(topic))[0]?.high);
+  const before = await end();
+  await transaction.abort();
+  await eventually(async () => (await end()) > before);
+}
+
+async function writeTwoAborted(kafka: Kafka, admin: Admin): Promise<void> {
   const producers = ['first', 'second'].map((name) => kafka.producer({ transactionalId: `${topic}-${name}` }));
   const plain = kafka.producer();
   try {
     await Promise.all([...producers, plain].map((producer) => producer.connect()));
     const transactions = await Promise.all(producers.map((producer) => producer.transaction()));
     for (const at of [0, 1, 1]) await transactions[at]?.send({ topic, messages: [{ value: 'aborted' }] });
-    for (const transaction of transactions) await transaction.abort();
+    for (const transaction of transactions) await abortInLog(transaction, admin);
     await plain.send({ topic, messages: [{ value: 'last' }] });
   } finally {
     await Promise.all([...producers, plain].map((producer) => producer.disconnect()));
@@ -50,7 +58,7 @@ async function compareReaders(address: string): Promise<void> {
   const admin = kafka.admin();
   try {
     await admin.createTopics({ topics: [{ topic, numPartitions: 1 }], waitForLeaders: false });
-    await writeTwoAborted(kafka);
+    await writeTwoAborted(kafka, admin);
     await admin.setOffsets({ groupId: topic, topic, partitions: [{ partition: 0, offset: START }] });
   } finally {
     await admin.disconnect();
