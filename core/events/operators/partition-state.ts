@@ -1,5 +1,5 @@
 /**
- * The state of all operators of a pipeline in one partition: one table for each, marked, undone and committed together.
+ * The state of all operators of a pipeline in one partition: one table for each. They share their savepoints and commits.
  *
  * Partitions share no state, so a partition can move with its state. Entries of the change log for operators that the
  * pipeline no longer has are ignored.

@@ -393,7 +393,7 @@ export class StateTable implements StateStore {
     return sum;
   }
 
-  /** Marks the current state, for `undoTo`. */
+  /** A point to which `undoTo` can return. */
   savepoint(): Savepoint {
     this.#step += 1;
     return { length: this.#journal.length };

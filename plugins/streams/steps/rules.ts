@@ -120,7 +120,7 @@ function ruleOf(name: string, { of, take, where, ...rule }: Options, parts: Part
   const only = where === undefined ? (fill: Fill) => fill : parts.addCondition(`${name}.where`, where);
   const read = of === undefined ? null : storing(`${name}.of`, of);
   const fill = rule.by === 'count' ? counting(read, where !== undefined) : read;
-  // With its own name, a deploy that adds or removes `where` marks the open windows as partial.
+  // With its own name, a deploy that adds or removes `where` makes the open windows partial.
   const field = where === undefined ? `${name}.of` : `${name}.where.of`;
   return {
     ...rule,

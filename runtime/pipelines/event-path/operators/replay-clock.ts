@@ -1,12 +1,12 @@
 /**
- * Lets the watermarks of a reprocess go by the time at which each event was first stored, so that they do what the first pass did.
+ * Lets the watermarks of a reprocess go by the time at which each event was first stored, so that they do what the first round did.
  *
  * | judges | for |
  * |---|---|
  * | whether an event is too early | each event that was stored before the reprocess, if its topic knows when |
  * | since when a partition is silent | such events from outside the app. Those of a pipeline or a generator may come again |
  *
- * A gap between two stored events is no silence. Nothing records whether the pipeline ran then, and its first pass may have counted the
+ * A gap between two stored events is no silence. Nothing records whether the pipeline ran then, and its first round may have counted the
  * events after the gap.
  */
 

@@ -5,7 +5,7 @@
  * A wait holds up its whole partition. If each window waited anew for a target that stays away, the partition would fall behind for ever.
  * So once a wait has run out, the partition's results fail at once, until none has met an outage for `unavailableMs`.
  *
- * The chain and a definition's pass both mark a failed result in their outputs, so this one rule serves both.
+ * The chain and a definition's pass both flag a failed result in their outputs, so this one rule serves both.
  */
 
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
