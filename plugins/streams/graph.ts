@@ -140,7 +140,7 @@ function check(nodes: readonly Node[]): void {
   if (nodes.filter(({ plan }) => plan.table?.name === '').length > 1)
     throw new TypeError("it may have only one keep without a name. Name the others, as in keep({ name: 'days' })");
   for (const window of nodes.filter(({ kind }) => kind === 'window' || kind === 'sliding'))
-    for (const earlier of before(nodes, window)) checkBeforeWindow(earlier, window);
+    for (const earlier of before(nodes, window, valueInputsOf)) checkBeforeWindow(earlier, window);
   for (const call of nodes.filter(({ kind }) => kind === 'mapAsync'))
     for (const earlier of before(nodes, call).toReversed()) checkBeforeCall(earlier, call, nodes);
 }
@@ -174,10 +174,15 @@ function checkBeforeWindow({ name, plan }: Node, window: Node): void {
 }
 
 /** All steps whose values reach this one. */
-function before(nodes: readonly Node[], { inputs }: Node): readonly Node[] {
-  const found = new Set(inputs);
-  for (const at of found) for (const input of nodes[at]?.inputs ?? []) found.add(input);
-  return nodes.filter(({ at }) => found.has(at));
+function before(nodes: readonly Node[], node: Node, inputsOf = ({ parents }: Node) => parents): readonly Node[] {
+  const found = new Set(inputsOf(node));
+  for (const earlier of found) for (const input of inputsOf(earlier)) found.add(input);
+  return nodes.filter((one) => found.has(one));
+}
+
+/** A new row of a `lookup` emits nothing, so no later step counts it. */
+function valueInputsOf({ kind, parents }: Node): readonly Node[] {
+  return kind === 'lookup' ? parents.slice(0, 1) : parents;
 }
 
 function isTable(nodes: readonly Node[], source: number): boolean {

@@ -362,6 +362,10 @@ const REFUSED: readonly (readonly [RegExp, (stream: Stream<number>) => Stream<un
     /step sliding would count the early/,
     (s) => s.window(TEN_SECONDS, { early: true }).aggregate(SUM).window(SLIDING).aggregate(COUNT),
   ],
+  [
+    /step window would count each total of step groupBy/,
+    (s) => s.groupBy(same).aggregate(SUM).lookup(s).window(TEN_SECONDS).aggregate(COUNT),
+  ],
   [/lookup: expected a function as by/, (s) => s.lookup(s, unchecked<never>({ by: 'id' }))],
 ];
 
@@ -369,6 +373,37 @@ t('a chain that cannot work is refused, with what to write instead', () => {
   for (const [message, chain] of REFUSED)
     assert.throws(() => definePipeline('p', (from) => chain(from(values)).to('out')), message);
 });
+
+const RUNNING_SUMS: Record<string, (stream: Stream<number>) => Stream<{ readonly sum: number }>> = {
+  groupBy: (stream) =>
+    stream
+      .keyBy(same)
+      .groupBy(() => 'a')
+      .aggregate(SUM),
+  'a sliding window': (stream) => stream.window({ sliding: { sizeMs: 60_000 } }).aggregate(SUM),
+  'an early window': (stream) => stream.window({ days: {} }, { early: true }).aggregate(SUM),
+};
+
+for (const [name, sumsOf] of Object.entries(RUNNING_SUMS)) {
+  t(`a window counts each value once that has looked up a total of ${name}`, async () => {
+    await run(
+      definePipeline('p', (from) =>
+        from(orders)
+          .lookup(sumsOf(from(values)))
+          .window(TEN_SECONDS)
+          .aggregate({ ...COUNT, seen: { by: 'collect', of: ({ right }) => right?.sum } })
+          .map(({ count, seen }) => [count, seen])
+          .to('out'),
+      ),
+    );
+    await topology.publish(values, [at(1, 'a', 1), at(2, 'a', 2)]);
+    await topology.publish(orders, order(3, 'a', 'york', 5));
+    await topology.publish(values, at(4, 'a', 4));
+    await topology.publish(orders, order(5, 'a', 'york', 5));
+    await topology.advanceTime('p', timeAt(10));
+    assert.equal([written(), failures()], [['9.999 a [2,[3,7]]'], []]);
+  });
+}
 
 t('an erase takes a row out of its group, and the rows of an erased group take nothing from the next one', async () => {
   const totals = definePipeline('p', (from) =>
