@@ -66,13 +66,18 @@ export async function keepsCopy(
     const expected = `another topic: pipeline ${name} stores nothing in this one. Read its inputs, or a topic that it writes with to()`;
     throw new ConfigError([{ origin: `pipeline ${reader.name}`, key: 'topic', expected, found: topic }]);
   }
+  const observer = observerOf(services.hooks);
+  if (count !== undefined && observer !== undefined)
+    seams.log.info(
+      `pipeline ${name} stores no copy of its inputs, so plugin ${observer} does not get them in its hook generated. To see them, tap the hook handling`,
+    );
   if (count !== undefined) return false;
   // Processes that share the pipeline have to agree, whatever each of them finds.
   const path = `/threadkeeper/pipelines/${storedName}/keeps-copy`;
   const agreed = sharing === null ? null : await readCheckpoint({ znodes, path, seams, signal });
   const reason =
     (reader && `pipeline ${reader.name} reads it`) ??
-    reasonInHooks(services.hooks) ??
+    (observer && `plugin ${observer} gets those events in its hook generated`) ??
     agreed ??
     (checkpoint === null ? null : await reasonInTopic(config, services));
   if (reason === null) return false;
@@ -85,9 +90,9 @@ function readsTopic(pipeline: PipelineConfig, topic: string): boolean {
   return (pipeline.topic === topic && isReader(pipeline)) || inputsOf(pipeline).includes(topic);
 }
 
-function reasonInHooks({ generated }: HookTable): string | null {
-  const tap = generated.taps.find(({ name }) => name !== TRACING);
-  return tap === undefined ? null : `plugin ${tap.name} gets those events in its hook generated`;
+/** A plugin that would get the copies. */
+function observerOf({ generated }: HookTable): string | undefined {
+  return generated.taps.find(({ name }) => name !== TRACING)?.name;
 }
 
 async function reasonInTopic(config: PipelineConfig, services: CopyServices): Promise<string | null> {

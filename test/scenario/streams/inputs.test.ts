@@ -144,6 +144,28 @@ t('the backlog of a stored copy counts once, before the inputs, and the copy is 
   assert.is(await totalOf(await deploy()), 25);
 });
 
+t('the log says that a later tap of generated misses the inputs, and names a hook that gets them', async () => {
+  const told = () => lines.filter((line) => line.includes('does not get them in its hook generated'));
+  const handled: unknown[] = [];
+  const following = definePlugin({
+    name: 'following',
+    apply: ({ hooks }) =>
+      hooks.handling.tap((events, { pipeline }) => {
+        if (pipeline === 'totals') handled.push(...events.map(({ data }) => data));
+      }),
+  });
+  await (await deploy()).publish(numbers, values(1));
+  assert.is(await totalOf(await deploy()), 1);
+  assert.equal(told(), []);
+
+  const running = await deploy({ plugins: [watching, following] });
+  await running.publish(numbers, values(2));
+  assert.is(await totalOf(running), 3);
+  assert.is(told().length, 1);
+  assert.match(told().join(), /pipeline totals .* plugin watching .* hook handling/);
+  assert.equal(handled, [2]);
+});
+
 t(
   'retention leaves what a paused definition has not read, also through a restart, and removes it afterwards',
   async () => {
