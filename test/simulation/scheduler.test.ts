@@ -59,10 +59,10 @@ class World {
       this.#disturb();
       this.#scheduler.checkAll();
     }
-    const { held, credits, out, stored, storedBytes } = this.#scheduler.totals;
+    const { unfinished, credits, out, stored, storedBytes } = this.#scheduler.totals;
     const { counts } = this.#scheduler;
     const dropped = this.#runs.flat().length + this.#commits.length;
-    this.#check(held === dropped && this.#index.size === 0, 'something is left');
+    this.#check(unfinished === dropped && this.#index.size === 0, 'something is left');
     if (dropped === 0)
       assert.equal([credits, out, stored, storedBytes, counts.blocked, counts.retrying], [0, 0, 0, 0, 0, 0]);
   }

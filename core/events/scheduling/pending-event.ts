@@ -288,7 +288,7 @@ export class StatusCounts {
   }
 
   /** Counts the events, and the timers in the queues of their keys, that are not finished. */
-  get held(): number {
+  get unfinished(): number {
     const { events } = this;
     return 0 - events.new - events.done - events.armed - events.overdue;
   }

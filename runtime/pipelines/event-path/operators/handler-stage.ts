@@ -134,7 +134,7 @@ export class HandlerStage {
     const started = instantOf(seams.clock);
     this.#commits = [];
     scheduler.offer(deliveries, started);
-    while (scheduler.totals.held > 0) {
+    while (scheduler.totals.unfinished > 0) {
       if (signal.aborted || this.#executor.isAborting) return null;
       const now = instantOf(seams.clock);
       scheduler.wake(now);

@@ -210,9 +210,9 @@ export class PipelineReplacement {
 
   /** A durable topic keeps its events for the next pipeline of this name. */
   async #endIntake(intake: Intake): Promise<void> {
-    const held = intake.scheduler.totals.held + intake.feed.counts.delayed;
-    const isLost = this.#oldTopic.propagator.guarantee === 'at-most-once' && held > 0;
-    if (isLost) this.pipeline.warn(`it no longer reads ${this.#oldTopic.name}, and discards ${held} waiting events`);
+    const waiting = intake.scheduler.totals.unfinished + intake.feed.counts.delayed;
+    const isLost = this.#oldTopic.propagator.guarantee === 'at-most-once' && waiting > 0;
+    if (isLost) this.pipeline.warn(`it no longer reads ${this.#oldTopic.name}, and discards ${waiting} waiting events`);
     await intake.close();
   }
 

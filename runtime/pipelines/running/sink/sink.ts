@@ -115,7 +115,7 @@ export class Sink implements IntakeReader {
 
   /** Counts the events in flight, excluding parked and delayed ones. */
   get inFlight(): number {
-    return this.#scheduler.totals.held - this.#asideInMemory + this.settling + this.intake.arriving;
+    return this.#scheduler.totals.unfinished - this.#asideInMemory + this.settling + this.intake.arriving;
   }
 
   /** Counts the parked and delayed events. */

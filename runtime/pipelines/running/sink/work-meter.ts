@@ -78,7 +78,7 @@ export class WorkMeter {
     const [stored, { open, ended, delayed: backingOff = 0 }] = [feed.counts, taskCountsOf(sink.intake)];
     const dueRuns = this.#dueRuns().count;
     // A run whose delay is over counts by its timer. Timers that have found no room are in none of these three places.
-    const queued = Math.max(scheduler.totals.held + counts.overdue + feed.backlog.size, dueRuns);
+    const queued = Math.max(scheduler.totals.unfinished + counts.overdue + feed.backlog.size, dueRuns);
     const events = this.#unread.count + queued + stored.delayed;
     // The scheduler's outcomes are among its events.
     const tasks = Math.max(0, open + ended - scheduler.timers.outcomes);

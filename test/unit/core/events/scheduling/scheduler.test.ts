@@ -219,7 +219,7 @@ t('a partition that moves takes its waiting events along, and its running ones e
   scheduler.park(poison, { scope: 'partition', letter });
   scheduler.dropPartition(0);
   assert.equal(
-    [scheduler.totals.held, parked(scheduler), scheduler.counts.delayed, scheduler.parked.stoppedPartitions],
+    [scheduler.totals.unfinished, parked(scheduler), scheduler.counts.delayed, scheduler.parked.stoppedPartitions],
     [2, 0, 0, []],
   );
   scheduler.offer([delivery(10, 'a')], at(0));
@@ -274,7 +274,7 @@ t('a timer runs after the events that were stored before it came due, and before
     scheduler.timers.set({ partition: 0, key: 'a' }, order.includes(-1) ? null : 100);
     for (const event of run) scheduler.finish(event);
   }
-  assert.equal([order, scheduler.totals.held, scheduler.counts.armed], [[0, 1, -1, 2], 0, 0]);
+  assert.equal([order, scheduler.totals.unfinished, scheduler.counts.armed], [[0, 1, -1, 2], 0, 0]);
 });
 
 t('a partition that is not read holds up only its own timers', () => {
