@@ -2,11 +2,12 @@
 
 /** How our comments and messages name the past. */
 export const NAMES_THE_PAST =
-  /\b(?:older|earlier) (?:release|build|worker|copy of|threadkeeper)|\bolder (?:process|owner|client|guest)|\b(?:older|earlier) versions?\b(?! of)|\bformat \d+\b(?!\.\d)|(?<![\d.^-])0\.1\.0\b/i;
+  /\b(?:older|earlier) (?:release|build|worker|copy of|threadkeeper)|\bolder (?:process|owner|client|guest)|\b(?:older|earlier) versions?\b(?! of)|\bformat \d+\b(?!\.\d)|(?<![\d.^-])0\.1\.0\b|\brelease \d+\.\d+\.\d+\b/i;
 
 const BY_REASON = {
   'it writes or sends something so that an earlier release can read it': [
     'core/events/envelope/shared-ids.ts',
+    'core/events/operators/joined-changes.ts',
     'runtime/app/calls/link/messages.ts',
     'runtime/app/calls/remote/http-transport.ts',
     'runtime/app/calls/remote/remote-runtime.ts',
@@ -22,6 +23,12 @@ const BY_REASON = {
   ],
   'its parser supplies one default itself, so that a start loads no module for that': [
     'runtime/app/data/directory/folder.ts',
+  ],
+  'it reads a record of 0.1.2 in place, beside the form that has replaced it': [
+    'core/events/timeline/entry.ts',
+    'plugins/streams/letters.ts',
+    'plugins/streams/steps/join.ts',
+    'plugins/streams/steps/waiting.ts',
   ],
   'it tells the user, in a message or in the doc comment of a public type': [
     'core/events/contracts.ts',
