@@ -91,7 +91,7 @@ const REASONS = {
     applies: () => true,
     cause: (facts, gapMs) => `${moveText(facts)}, and the late events are up to ${lengthText(gapMs)} older`,
     advice: (_, gapMs) =>
-      `If that time is wrong, correct its sender's clock. If such delays are usual, raise \`outOfOrderMs\` to ${roundedUp(gapMs)}. A single import needs neither`,
+      `If that time is wrong, correct its sender's clock. If such delays are usual, and every result may wait that long, raise \`outOfOrderMs\` to ${roundedUp(gapMs)}. A single import needs neither`,
   },
 } as const satisfies Record<string, Reason>;
 

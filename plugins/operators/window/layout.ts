@@ -78,7 +78,7 @@ export function faultOf(options: LayoutOptions): string | null {
   if (early && Object.hasOwn(aggregates, 'final'))
     return 'another name for the aggregate "final": early sets that field';
   if ((early || hasPieces(aggregates)) && overlapOf(options) > COSTLY_OVERLAP_MAX) {
-    return `a larger everyMs: with early, distinct or percentile, an event may count in ${COSTLY_OVERLAP_MAX} windows`;
+    return `a larger everyMs: with early, distinct, percentile or top, an event may count in ${COSTLY_OVERLAP_MAX} windows`;
   }
   return session === null || lateMs === 0 ? null : 'outOfOrderMs instead of lateMs: closed sessions are not amended';
 }
