@@ -271,7 +271,8 @@ class GroupSupply {
       groupId: this.#groupId,
       sessionTimeout,
       heartbeatInterval: Math.min(HEARTBEAT_MS, sessionTimeout / 3),
-      rebalanceTimeout: REBALANCE_TIMEOUT_MS,
+      // The client refuses one that is shorter than the session.
+      rebalanceTimeout: Math.max(REBALANCE_TIMEOUT_MS, sessionTimeout),
       partitionAssigner: this.#options.spreads ? assignSpread : assignBySubscription,
       protocols: [
         protocolOf(() => ({ partitions: this.#assigned, count: this.#partitions, givesWay: this.#givesWay })),
