@@ -60,7 +60,7 @@ async function expectWindows(
 }
 
 t('each of four restarted processes reads at most 0.35 of all input and state, also on an empty disk', async () => {
-  site = await openStreamSite(broker, [pipelineOf('tumbling')]);
+  site = await openStreamSite(broker, [pipelineOf('tumbling')], 'long');
   const keys = keysOf(16_000);
   const first = await site.startWorker('a');
   await send(keys, 1);
@@ -73,14 +73,18 @@ t('each of four restarted processes reads at most 0.35 of all input and state, a
   for (const minute of [2, 3]) await send(keys, minute);
   await workers[0]?.ask('resume', 'tumbling');
   await workers[0]?.ask('catchUp', 'tumbling');
-  await workers[0]?.ask('pause', 'tumbling');
+  // A worker that still ran would load the partitions of those that stop before it.
+  for (const worker of workers) await worker.ask('pause', 'tumbling');
   const costs = await Promise.all(workers.map((worker) => worker.stop()));
   const [input, state] = [sum(site.bytesOf('in')) - handled, site.bytesOf('tumbling.state')];
   const shares = costs.map(({ bytes }) => bytes / (input + sum(state)));
   const facts = `shares ${shares.map((share) => share.toFixed(3))} of ${input} bytes of input and ${sum(state)} of state`;
   console.log(facts);
   assert.is(state.length, PARTITIONS + 1);
-  assert.ok(Math.min(...shares) > 0.1 && Math.max(...shares) <= 0.35, facts);
+  assert.ok(
+    Math.min(...shares) > 0.1 && Math.max(...shares) <= 0.35,
+    `${facts}\n${workers.map(({ output }) => output).join('\n')}`,
+  );
 });
 
 t('a kill with a takeover is exact, also while the live entries are written again', async () => {

@@ -65,14 +65,26 @@ export type StreamSite = Awaited<ReturnType<typeof openStreamSite>>;
 
 let sites = 0;
 
+/** How long Kafka and the ensemble wait for a silent worker, before the others take its partitions. */
+const SESSIONS = {
+  short: { kafkaMs: 6000, ensemble: {} },
+  /** For a count of bytes. A busy machine may stall a worker, and the others would then read its state too. */
+  long: { kafkaMs: 300_000, ensemble: { minSessionTimeoutMs: 300_000, maxSessionTimeoutMs: 300_000 } },
+};
+
 /** The pipelines read the topic `in`, and write to `out`. Each site has its own ensemble, and its own topics on the broker. */
-export async function openStreamSite(broker: ApacheKafka, pipelines: readonly object[]) {
-  const ensemble = await startTestEnsemble({ replicas: 1 });
+export async function openStreamSite(
+  broker: ApacheKafka,
+  pipelines: readonly object[],
+  sessions: keyof typeof SESSIONS = 'short',
+) {
+  const { kafkaMs, ensemble: timeouts } = SESSIONS[sessions];
+  const ensemble = await startTestEnsemble({ replicas: 1, ...timeouts });
   const folder = makeTemporaryDirectory('stream-site');
   const prefix = `site${++sites}.`;
-  const options = { brokers: broker.address, prefix, partitions: PARTITIONS, sessionTimeoutMs: 6000 };
+  const options = { brokers: broker.address, prefix, partitions: PARTITIONS, sessionTimeoutMs: kafkaMs };
   const common = { propagator: { use: 'kafka', options }, topics: { in: {}, out: {} } };
-  const clientEnsemble = { connect: `${ensemble.connectString}/client` };
+  const clientEnsemble = { connect: `${ensemble.connectString}/client`, ...timeouts };
   const client = await start({ config: { ...common, ensemble: clientEnsemble }, cwd: folder.path, log() {} });
   const workers: StreamWorker[] = [];
   return {
@@ -80,7 +92,7 @@ export async function openStreamSite(broker: ApacheKafka, pipelines: readonly ob
     async startWorker(name: string, root = THIS_CHECKOUT): Promise<StreamWorker> {
       const cwd = join(folder.path, name);
       mkdirSync(cwd, { recursive: true });
-      const own = { connect: `${ensemble.connectString}/app`, name, storeDir: 'stores' };
+      const own = { connect: `${ensemble.connectString}/app`, name, storeDir: 'stores', ...timeouts };
       const config = JSON.stringify({ ...common, ensemble: own, pipelines });
       const worker = new StreamWorker([root, config, broker.address.split(':')[1] ?? ''], cwd);
       workers.push(worker);
