@@ -10,6 +10,7 @@ import type { ScanStart } from '../../core/hooks/steps.ts';
 import { definePipeline } from '../../plugins/streams/index.ts';
 import { defineApp, type Runtime } from '../../runtime/app/index.ts';
 import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
+import { StateMirror } from '../../runtime/pipelines/base/state/state-mirror.ts';
 import { StateTopic } from '../../runtime/pipelines/base/state/state-topic.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -23,6 +24,7 @@ import { add, numbers } from './streams/support.ts';
 const t = suite('scenario/split change log', { timeoutMs: 120_000 });
 const KEYS = Array.from({ length: 40 }, (_, at) => `key-${at}`);
 const { scanChanges } = StateTopic.prototype;
+const { saveAtEnd } = StateMirror.prototype;
 const open: { close(): Promise<unknown> }[] = [];
 let folder: TemporaryDirectory;
 let cluster: Runtime;
@@ -54,6 +56,7 @@ t.before.each(async () => {
 t.after.each(async () => {
   await stopAll();
   StateTopic.prototype.scanChanges = scanChanges;
+  StateMirror.prototype.saveAtEnd = saveAtEnd;
   await cluster.close();
   folder.remove();
 });
@@ -180,6 +183,15 @@ t('a new change log is split, and survives restarts, a rename and a new ensemble
   await countTo(4);
   assert.equal(await formatsOf(), ['@format-15-needs-a-newer-threadkeeper']);
   assert.not.match(lines.join('\n'), /restoring|partitions instead of one/);
+});
+
+t('a stop saves where each copy is, even if it cannot find the end of the shared partition', async () => {
+  StateMirror.prototype.saveAtEnd = () => Promise.reject(new Error('the pipelines are closing'));
+  await launch();
+  await countTo(1);
+  await restart({ keepsCopies: true });
+  await countTo(2);
+  assert.is(reads, 4);
 });
 
 t('events state, an erase, a reprocess and events forget reach every partition', async () => {

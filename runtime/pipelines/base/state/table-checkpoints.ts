@@ -180,7 +180,10 @@ export class Checkpoints {
       : copies.map(({ logPartition }) => logPartition);
     const sharing = copies.filter((_, at) => logPartitions[at] === 0);
     const alone = copies.map((copy, at) => this.#moveAlone(copy, logPartitions[at] ?? 0, signal));
-    await raceAbort(Promise.all([...alone, this.#moveToEnd(sharing, signal)]), signal);
+    const moves = [...alone, this.#moveToEnd(sharing, signal)];
+    // If one fails, the save still has to wait for the others.
+    await raceAbort(Promise.allSettled(moves), signal);
+    await Promise.all(moves);
   }
 
   async #moveAlone(copy: LoadedCopy, logPartition: number, signal: AbortSignal): Promise<void> {
