@@ -90,19 +90,33 @@ export function memoryUse(): MemoryUse {
 }
 
 function measure(): MemoryUse {
-  let used = 0;
-  for (const space of getHeapSpaceStatistics()) if (space.space_name !== 'new_space') used += space.space_used_size;
+  const { used } = heapShares();
   const share = processUse();
-  return share > used / heapBytes
+  return share > used
     ? { share, of: limit.of, limitBytes: limit.bytes }
-    : { share: used / heapBytes, of: 'heap', limitBytes: heapBytes };
+    : { share: used, of: 'heap', limitBytes: heapBytes };
 }
 
-/** The share of the heap that its pages take. V8 ends a process by these, and values of some sizes leave a third of each page empty. */
-export function pagesUse(): number {
-  let bytes = 0;
-  for (const space of getHeapSpaceStatistics()) if (space.space_name !== 'new_space') bytes += space.space_size;
-  return bytes / heapBytes;
+/** Of the heap's limit, garbage included. */
+export interface HeapShares {
+  readonly used: number;
+  /** V8 ends a process by these, and values of some sizes leave a third of each page empty. */
+  readonly pages: number;
+  /** The young generation, which the other two leave out. One collection can add all of it to them. */
+  readonly young: number;
+}
+
+export function heapShares(): HeapShares {
+  let [used, pages, young] = [0, 0, 0];
+  for (const space of getHeapSpaceStatistics()) {
+    if (space.space_name === 'new_space') {
+      young = space.space_used_size;
+    } else {
+      used += space.space_used_size;
+      pages += space.space_size;
+    }
+  }
+  return { used: used / heapBytes, pages: pages / heapBytes, young: young / heapBytes };
 }
 
 /** Comparable to a share of the heap. */

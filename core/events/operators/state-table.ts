@@ -102,6 +102,8 @@ export type Room = 'free' | 'full' | 'outage';
 export interface TableOptions {
   /** Asked before the table grows by so many bytes. Default: there is always room. */
   readonly room?: ((table: StateTable, bytes: number) => Room) | undefined;
+  /** While it is true, a range takes no snapshots: those of several tables could end the process. */
+  readonly isCramped?: (() => boolean) | undefined;
   /** Set it if an operator may change a value in place. The journal then has a snapshot of each value that it reads. */
   readonly guardsValues?: boolean | undefined;
   readonly copy?: TableCopy | undefined;
@@ -298,6 +300,7 @@ export class StateTable implements StateStore {
 
   range(from: string, below: string, max = Infinity): readonly (readonly [string, unknown])[] {
     if (this.#sizeOnDisk > 0) this.#load(from, below, max);
+    if (this.#options.isCramped?.() === true) this.#rangeBytes = RANGE_SNAPSHOTS_BYTES;
     return this.#keys.between(from, below, max).map((key) => {
       const entry = this.#entries.get(key) as Entry;
       entry.isUsed = true;

@@ -126,6 +126,7 @@ export class PartitionCopy implements CachedTables {
     const room = (table: StateTable, bytes: number): Room => this.#room(table, bytes);
     this.state = new PartitionState(partition, operators, (name) => ({
       room,
+      isCramped: () => tableMemory.isCramped(),
       guardsValues,
       hasParts,
       copy: this.#copies.get(name),

@@ -10,7 +10,7 @@ import type { StateTable } from '../../../../core/events/operators/state-table.t
 import { preciseMs } from '../../../kit/clock.ts';
 import { collectGarbage } from '../../../kit/large-garbage.ts';
 import { operatorCacheBytes } from '../../../kit/test-checks.ts';
-import { memoryUse, pagesUse, threadBudget } from '../../../kit/thread-memory.ts';
+import { type HeapShares, heapShares, memoryUse, threadBudget } from '../../../kit/thread-memory.ts';
 
 /**
  * Of the thread's limit. If the state is larger than `most` anyway, the cache gets only `overflowing`: its entries then keep turning into
@@ -22,7 +22,9 @@ const SHRINK_TO = 0.7;
 /** V8 ends a process whose collections keep leaving more than this. */
 const FULL_USE = 0.8;
 /** Pages always have some gaps, for which `slack` allows. Gaps beyond `factorMax` come from garbage, and can be used again. */
-const PAGES = { slack: 0.1, factorMax: 4 / 3 };
+const PAGES = { slack: 0.13, factorMax: 4 / 3 };
+/** A little below the pages at which tables are refused, because each collection leaves a slightly different number. */
+const FULL_PAGES = 0.9;
 /** Tables that cannot give way are near their limit with this share of it, or if the heap's use is high. */
 const NEAR_SHARE = 1 / 2;
 /** A pipeline with less than this part of them is not the cause, unless they are spread even more thinly. */
@@ -54,6 +56,9 @@ class TableMemory {
   #bytesForTests: number | null = null;
   #uncheckedBytes = 0;
   #collected = { use: 0, fixedBytes: 0, nextMs: -Infinity };
+  /** The least that the tables which cannot give way have had since that collection. */
+  #lowestBytes = 0;
+  #hadFullPages = false;
   #shrinking: Promise<void> | null = null;
 
   /** Idempotent. */
@@ -100,6 +105,12 @@ class TableMemory {
     return true;
   }
 
+  /** Whether a collection has found the heap's pages nearly used up, and they still are. A few MiB more could end the process. */
+  isCramped(): boolean {
+    this.#hadFullPages &&= hasFullPages(heapShares());
+    return this.#hadFullPages;
+  }
+
   /** Whether these tables cannot give way, and are among those that will soon fill the heap. It is a guess, and decides nothing. */
   areNearLimit(bytes: number): boolean {
     const { limitBytes, isUseHigh } = threadBudget;
@@ -110,17 +121,24 @@ class TableMemory {
 
   /** The measured use includes garbage, so only a collection can confirm it. Between two, the growth of the tables counts. */
   #isHeapFull(fixedBytes: number): boolean {
-    if (heapUse() <= FULL_USE) return false;
+    const heap = heapShares();
+    this.#lowestBytes = Math.min(this.#lowestBytes, fixedBytes);
+    // What the tables have gained may still be young. Tables of a steady size need no collection to find that out.
+    const hasGained = fixedBytes - this.#lowestBytes > COLLECT_SHARE * threadBudget.limitBytes;
+    if (heapUse(hasGained ? withYoung(heap) : heap) <= FULL_USE) return false;
     const { use, fixedBytes: before, nextMs } = this.#collected;
     const growth = (fixedBytes - before) / threadBudget.limitBytes;
     const startMs = preciseMs();
     // The pages may have filled faster than the tables have grown.
     const mayBeFull = PAGES.factorMax * (use + growth) > FULL_USE;
-    const isDue = startMs >= nextMs || (use <= FULL_USE && mayBeFull && growth > COLLECT_SHARE);
-    if (!isDue) return use > FULL_USE && growth > -COLLECT_SHARE;
+    const isDue = startMs >= nextMs || (mayBeFull && growth > COLLECT_SHARE);
+    if (!isDue) return use > FULL_USE && growth > -COLLECT_SHARE && heapUse(heap) > FULL_USE;
     collectGarbage();
     const endMs = preciseMs();
-    this.#collected = { use: heapUse(), fixedBytes, nextMs: endMs + COLLECT_RATIO * (endMs - startMs) };
+    const left = heapShares();
+    this.#hadFullPages = hasFullPages(left);
+    this.#collected = { use: heapUse(left), fixedBytes, nextMs: endMs + COLLECT_RATIO * (endMs - startMs) };
+    this.#lowestBytes = fixedBytes;
     return this.#collected.use > FULL_USE;
   }
 
@@ -139,10 +157,18 @@ class TableMemory {
 }
 
 /** Values of some sizes fill the heap's pages long before its limit. */
-function heapUse(): number {
-  const { share } = memoryUse();
-  if (share * PAGES.factorMax <= FULL_USE) return share;
-  return Math.max(share, Math.min(pagesUse() - PAGES.slack, share * PAGES.factorMax));
+function heapUse({ used, pages }: HeapShares): number {
+  const share = Math.max(memoryUse().share, used);
+  return Math.max(share, Math.min(pages - PAGES.slack, share * PAGES.factorMax));
+}
+
+function hasFullPages({ pages }: HeapShares): boolean {
+  return pages > FULL_PAGES;
+}
+
+/** The heap after a collection that the whole young generation survives. */
+function withYoung({ used, pages, young }: HeapShares): HeapShares {
+  return { used: used + young, pages: pages + young * PAGES.factorMax, young: 0 };
 }
 
 function budgetFor({ cachedBytes, fixedBytes, bytesOnDisk }: Sizes): number {
