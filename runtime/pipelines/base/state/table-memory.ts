@@ -123,21 +123,21 @@ class TableMemory {
   #isHeapFull(fixedBytes: number): boolean {
     const heap = heapShares();
     this.#lowestBytes = Math.min(this.#lowestBytes, fixedBytes);
-    // What the tables have gained may still be young. Tables of a steady size need no collection to find that out.
-    const hasGained = fixedBytes - this.#lowestBytes > COLLECT_SHARE * threadBudget.limitBytes;
-    if (heapUse(hasGained ? withYoung(heap) : heap) <= FULL_USE) return false;
+    // What the tables have gained may still be in the young generation. The rest of that is mostly garbage.
+    const gained = (fixedBytes - this.#lowestBytes) / threadBudget.limitBytes;
+    if (heapUse(heap, Math.min(heap.young, gained)) <= FULL_USE) return false;
     const { use, fixedBytes: before, nextMs } = this.#collected;
     const growth = (fixedBytes - before) / threadBudget.limitBytes;
     const startMs = preciseMs();
     // The pages may have filled faster than the tables have grown.
     const mayBeFull = PAGES.factorMax * (use + growth) > FULL_USE;
-    const isDue = startMs >= nextMs || (mayBeFull && growth > COLLECT_SHARE);
-    if (!isDue) return use > FULL_USE && growth > -COLLECT_SHARE && heapUse(heap) > FULL_USE;
+    const isDue = startMs >= nextMs || (use <= FULL_USE && mayBeFull && growth > COLLECT_SHARE);
+    if (!isDue) return use > FULL_USE && growth > -COLLECT_SHARE;
     collectGarbage();
     const endMs = preciseMs();
     const left = heapShares();
     this.#hadFullPages = hasFullPages(left);
-    this.#collected = { use: heapUse(left), fixedBytes, nextMs: endMs + COLLECT_RATIO * (endMs - startMs) };
+    this.#collected = { use: heapUse(left, 0), fixedBytes, nextMs: endMs + COLLECT_RATIO * (endMs - startMs) };
     this.#lowestBytes = fixedBytes;
     return this.#collected.use > FULL_USE;
   }
@@ -156,19 +156,17 @@ class TableMemory {
   }
 }
 
-/** Values of some sizes fill the heap's pages long before its limit. */
-function heapUse({ used, pages }: HeapShares): number {
+/**
+ * Values of some sizes fill the heap's pages long before its limit.
+ * @param coming  the share that the next collection may add. It counts only for the pages, because V8 ends a process at once for those
+ */
+function heapUse({ used, pages }: HeapShares, coming: number): number {
   const share = Math.max(memoryUse().share, used);
-  return Math.max(share, Math.min(pages - PAGES.slack, share * PAGES.factorMax));
+  return Math.max(share, Math.min(pages - PAGES.slack, share * PAGES.factorMax) + coming * PAGES.factorMax);
 }
 
 function hasFullPages({ pages }: HeapShares): boolean {
   return pages > FULL_PAGES;
-}
-
-/** The heap after a collection that the whole young generation survives. */
-function withYoung({ used, pages, young }: HeapShares): HeapShares {
-  return { used: used + young, pages: pages + young * PAGES.factorMax, young: 0 };
 }
 
 function budgetFor({ cachedBytes, fixedBytes, bytesOnDisk }: Sizes): number {
