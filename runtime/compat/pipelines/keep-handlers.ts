@@ -29,6 +29,7 @@ export class KeepHandlers {
   readonly #running: Running;
   /** By the definition's own. */
   readonly #standIns = new WeakMap<Pipeline, Pipeline>();
+  readonly #warnedTopics = new Set<string>();
 
   constructor(running: Running) {
     this.#running = running;
@@ -72,6 +73,17 @@ export class KeepHandlers {
     const instead = `To stop its values, pause ${this.ownerOf(name)}`;
     this.#running.services.seams.log.warn(
       `${name}: the pause stops nothing, because keep is a part of its steps. ${instead}`,
+    );
+  }
+
+  /** Never silent: the topic takes the events, but it is only a copy now. */
+  onPublish(topic: string): void {
+    const owner = this.ownerOf(topic);
+    if (owner === topic || this.#warnedTopics.has(topic)) return;
+    this.#warnedTopics.add(topic);
+    const instead = 'Publish to its inputs, or call setState';
+    this.#running.services.seams.log.warn(
+      `${topic}: ${owner} does not keep the events that you publish here, because keep is a part of its steps. ${instead}`,
     );
   }
 

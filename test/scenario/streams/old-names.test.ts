@@ -155,6 +155,20 @@ t('commands take both topics, and only one that follows the values stores them',
   ending.abort();
 });
 
+t("a publish to the handler's topic warns once that the definition keeps nothing of it", async () => {
+  const lines: string[] = [];
+  const app = await open({ log: (_, line) => void lines.push(line) });
+  const seen: unknown[] = [];
+  app.consume('sums.handler', { group: 'g' }, ({ data }) => void seen.push(data)).subscribe();
+  await eventually(async () => (await app.status()).pipelines.topics.some(({ name }) => name === 'sums.handler'));
+  const warnings = () => lines.filter((line) => line.includes('sums does not keep the events that you publish'));
+  assert.is(await sumAfter(app, 4), 7);
+  assert.is(warnings().length, 0);
+  for (const value of [50, 60]) await app.publish('sums.handler', at(10, 'a', value));
+  await eventually(() => seen.includes(60));
+  assert.is(warnings().length, 1);
+});
+
 t('a seek in the merged topic skips the backlog of the inputs, or repeats them', async () => {
   const { app, ask } = await openWithRoutes();
   const seek = (to: unknown) => ask('seek', { topic: 'sums.merged', group: 'sums', to });

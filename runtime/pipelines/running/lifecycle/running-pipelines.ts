@@ -334,6 +334,7 @@ export class RunningPipelines {
     const { topics } = this.services;
     const target = topics.addressed(topic);
     if (!this.admits(topic, 'publish')) this.draining.signal.throwIfAborted();
+    this.keepHandlers.onPublish(topic);
     return this.#publish(target, this.#complete(target.name, markPublished(topic, events, this.#isForRun)));
   }
 
