@@ -241,17 +241,20 @@ for (const poll of ['jobs.counts()', 'jobs.list().next()', 'app.status()']) {
 }
 
 t("a second SIGINT ends a stop at once, unless it is npm's echo or the host listens", async () => {
-  const twice = (between: string) => `const app = defineApp({ handlers: [counter('jobs', async () => {
-  process.emit('SIGINT');
-  ${between};
-  process.emit('SIGINT');
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  // The clock stands still between the signals, however slow the machine is. An end at once comes before `emit` returns.
+  const twice = (apartMs: number) => `const app = defineApp({ handlers: [counter('jobs', () => {
+  const firstMs = performance.now();
+  for (const nowMs of [firstMs, firstMs + ${apartMs}]) {
+    performance.now = () => nowMs;
+    process.emit('SIGINT');
+  }
+  delete performance.now;
 })] });
 await app.request('jobs', job);
 console.log('replied');`;
-  const later = twice('await new Promise((resolve) => setTimeout(resolve, 600))');
+  const later = twice(600);
   const outputs = [];
-  for (const code of [twice(''), `process.on('SIGINT', () => {}).on('SIGTERM', () => {});${later}`, later]) {
+  for (const code of [twice(0), `process.on('SIGINT', () => {}).on('SIGTERM', () => {});${later}`, later]) {
     const one = run(code);
     outputs.push([await one.ended, one.stdout]);
   }
