@@ -6,4 +6,5 @@ import { fetchPackages } from '../support/packages.ts';
 import { builtRelease, isAvailable, LAST_RELEASE, RELEASES } from '../support/releases.ts';
 
 for (const file of process.argv.slice(2)) await fetchPackages(file);
-for (const release of [LAST_RELEASE, RELEASES['0.1.1']].filter(isAvailable)) await builtRelease(release);
+for (const release of [LAST_RELEASE, RELEASES['0.1.2'], RELEASES['0.1.1']].filter(isAvailable))
+  await builtRelease(release);

@@ -39,6 +39,7 @@ const WITH_SHARED_INDEX = [
 
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
 export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction | IntendedDelay)[]>> = {
+  '0.1.3': [],
   '0.1.2': [
     ...[
       'Stream.groupBy: a new required member',

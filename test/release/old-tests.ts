@@ -91,7 +91,22 @@ const NEW_IN_0_1_2 = [
   'scenario/streams/steps',
 ];
 
+const NEW_IN_0_1_3 = [
+  'scenario/busy-keys',
+  'scenario/hold-judging',
+  'scenario/streams/calls',
+  'scenario/streams/input-order',
+  'scenario/streams/keep',
+  'scenario/streams/live-tables',
+  'scenario/streams/notices',
+  'scenario/streams/old-names',
+  'scenario/streams/records',
+  'scenario/streams/rules',
+  'scenario/streams/values',
+];
+
 export const OLD_TESTS: Readonly<Record<Version, readonly string[]>> = {
+  '0.1.3': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR, ...NEW_IN_0_1_1, ...NEW_IN_0_1_2, ...NEW_IN_0_1_3],
   '0.1.2': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR, ...NEW_IN_0_1_1, ...NEW_IN_0_1_2],
   '0.1.1': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR, ...NEW_IN_0_1_1],
   '0.1.0': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR],

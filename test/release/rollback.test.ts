@@ -20,6 +20,7 @@ const main = join(import.meta.dirname, 'rollback-app.js');
 const ROOTS = {
   new: THIS_CHECKOUT,
   old: await builtRelease(),
+  '0.1.2': await builtRelease(RELEASES['0.1.2']),
   '0.1.1': await builtRelease(RELEASES['0.1.1']),
   unnumbered: await builtUnnumbered(),
 };
@@ -147,7 +148,7 @@ async function finishRuns({ orders, children }: Web, { of = deploys - 1, childNa
 /** Release 0.1.1 and the unnumbered build would refuse the data if this work had raised its format. */
 const TURNS = {
   stop: ['old', 'new', 'old', 'new', '0.1.1', 'new', 'unnumbered', 'new'],
-  kill: ['old', 'new', 'old', 'new', '0.1.1', 'new'],
+  kill: ['old', 'new', 'old', 'new', '0.1.2', 'new', '0.1.1', 'new'],
 } as const;
 
 for (const how of ['stop', 'kill'] as const)

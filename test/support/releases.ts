@@ -9,7 +9,7 @@ import { buildPackage, buildPlainModules } from './old-builds.ts';
 
 export const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
 /** The commit of each release, newest first. */
-export const RELEASES = { '0.1.2': '4450bf31', '0.1.1': '261b4b49', '0.1.0': '7c9b0a44' } as const;
+export const RELEASES = { '0.1.3': '37d40779', '0.1.2': '4450bf31', '0.1.1': '261b4b49', '0.1.0': '7c9b0a44' } as const;
 export type Version = keyof typeof RELEASES;
 export const VERSIONS = Object.keys(RELEASES) as [Version, ...Version[]];
 /** The variable may name another commit, or the folder of a built checkout. */
