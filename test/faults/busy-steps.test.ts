@@ -27,6 +27,7 @@ t("only the definition that blocks the app's thread gets the notice, in status a
       notices.map(({ code, pipeline }) => `${code} ${pipeline}`),
       ['busy-thread slow'],
     );
+    assert.match(notices[0]?.advice ?? '', '{ threads: 1,', 'its topic has one partition');
     assert.is(lines.filter((line) => /% of the app's thread.* set threads/.test(line)).length, 1, lines.join('\n'));
   } finally {
     await app.stop();

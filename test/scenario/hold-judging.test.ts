@@ -2,7 +2,7 @@
 
 import type { CloudEvent, EventInit } from 'threadkeeper';
 import { defineHandler, defineOperator } from 'threadkeeper/plugin';
-import { definePipeline } from 'threadkeeper/streams';
+import { definePipeline, type From } from 'threadkeeper/streams';
 import { type TestTopology, testTopology, VirtualClock } from 'threadkeeper/testing';
 import { assert, suite } from '../support/suite.ts';
 
@@ -332,6 +332,22 @@ t('the notice comes if live events wait in the merge of a definition', async () 
   await topology.publish('raw', backlog(100));
   await playLive(13, 'b');
   assert.match(overdue()[0]?.detail ?? '', /in its merge, because pipeline sender has events left/);
+  assert.is(overdue()[0]?.advice, 'Let that feeder catch up, or have it write to another topic.');
+});
+
+t('the notice of a definition that is held names no option that it lacks', async () => {
+  const build = (from: From) =>
+    from('a')
+      .window({ tumbling: { sizeMs: 1000 } })
+      .aggregate({})
+      .to('counts');
+  await open([sender(NOW)], { handlers: [definePipeline('w', build)] });
+  await topology.publish('raw', backlog(60));
+  await playLive(15);
+  assert.equal(
+    overdue().map(({ advice }) => advice),
+    ['Let that feeder catch up, or have it write to another topic.'],
+  );
 });
 
 for (const [waiter, pipelines, more] of [

@@ -11,6 +11,8 @@ export interface Remark extends Pick<Notice, 'pipeline' | 'topic' | 'detail' | '
   readonly code: NoticeCode;
   /** Tells the remarks of one source apart, while their details change. */
   readonly subject?: string;
+  /** For a case in which the advice of its kind would not work. */
+  readonly advice?: string;
 }
 
 export interface NoticeSource {
@@ -54,8 +56,9 @@ function keyOf({ code, pipeline = '', subject = '' }: Remark): string {
   return `${code} ${pipeline} ${subject}`;
 }
 
-export function noticeOf({ code, subject: _, detail, ...rest }: Remark): Notice {
-  const { label, advice } = NOTICE_KINDS[code];
+export function noticeOf(remark: Remark): Notice {
+  const { code, subject: _, detail, advice = NOTICE_KINDS[code].advice, ...rest } = remark;
+  const { label } = NOTICE_KINDS[code];
   return {
     code,
     ...rest,

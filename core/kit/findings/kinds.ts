@@ -384,7 +384,8 @@ export const FINDING_KINDS = {
     label: 'Events discarded',
     means:
       "An operator has discarded more than a hundredth of its pipeline's events in the last five to ten minutes. Fewer than ten late events don't count.",
-    advice: "Follow the advice for its cause. To keep such events, name a topic in the operator's option `discarded`.",
+    advice:
+      "Follow the advice for its cause. To keep such events, name a topic in the option `discarded` of the operator, or of a definition's `from`.",
   },
   'split-state': {
     level: 'warn',

@@ -30,6 +30,13 @@ interface NoticeKind {
 
 const REPAIR = 'To repair earlier results, then run: threadkeeper events reprocess PIPELINE';
 
+export const LET_FEEDER_CATCH_UP = 'Let that feeder catch up, or have it write to another topic.';
+
+/** @param first  what has to be done before threads can run */
+export function threadsAdvice(threads: number, first = ''): string {
+  return `If that slows your server or the pipeline, ${first}set threads: definePipeline(name, build, { threads: ${threads}, file: import.meta.url }), or in its entry of the rc file.`;
+}
+
 export const NOTICE_KINDS = {
   'absent-part': {
     label: 'Absent part',
@@ -55,8 +62,7 @@ export const NOTICE_KINDS = {
   },
   'result-overdue': {
     label: 'Result overdue',
-    advice:
-      'If you prefer a prompt result to an exact one, set "hold": false on the window or join. A definition and a merge have no such option: let that feeder catch up, or write to another topic.',
+    advice: `${LET_FEEDER_CATCH_UP} If you prefer a prompt result to an exact one, set "hold": false on the window or join.`,
     isLogged: 'once',
   },
   'inputs-expire': {
@@ -68,6 +74,22 @@ export const NOTICE_KINDS = {
     label: 'Values out of order',
     advice:
       'If the order changes your totals, move the scan into the definition that has the keyBy, or replace it by process, which sorts by time. Then run: threadkeeper events reprocess PIPELINE',
+    isLogged: 'once',
+  },
+  'unsorted-past': {
+    label: 'Past out of order',
+    advice:
+      'A reprocess takes the values as they are stored. If their order matters, sort them first with .process({ handle: (value) => ({ emit: [value] }) }). Then run: threadkeeper events reprocess PIPELINE --count-late',
+    isLogged: 'once',
+  },
+  'filtered-row': {
+    label: 'Change of a row dropped',
+    advice: `To take such a row out of its group, remove the filter, and return null from the function of groupBy. ${REPAIR}`,
+    isLogged: 'once',
+  },
+  'replaced-window': {
+    label: 'Row of a window replaced',
+    advice: `To keep a row for each window, put .keyBy(({ key, start }) => key + ' ' + start) right after the window's aggregate. ${REPAIR}`,
     isLogged: 'once',
   },
   'count-of-false': {
@@ -120,8 +142,7 @@ export const NOTICE_KINDS = {
   },
   'busy-thread': {
     label: 'Busy thread',
-    advice:
-      'If that slows your server or the pipeline, set threads: definePipeline(name, build, { threads: 2, file: import.meta.url }), or in its entry of the rc file.',
+    advice: threadsAdvice(2),
     isLogged: 'once',
   },
   'idle-threads': {

@@ -23,6 +23,7 @@ import {
   withGroupEntries,
 } from '../aggregates/groups.ts';
 import { contextOf, type Item, isoOf, LAST_MS } from '../item.ts';
+import { LostRows } from '../notices/lost-rows.ts';
 import { OddAggregates } from '../notices/odd-aggregates.ts';
 import {
   NAME_OPTION,
@@ -93,6 +94,7 @@ class GroupedTable implements Step {
   readonly #discarded: string | null;
   readonly #refusalOf: BytesGuard;
   readonly #oddities: OddAggregates;
+  readonly #lostRows: LostRows;
   readonly #definition: StateDefinition<{ aggregates: object }>;
 
   constructor(groupOf: UserFunction, groups: Groups, setup: StepSetup) {
@@ -103,6 +105,7 @@ class GroupedTable implements Step {
     this.#discarded = discarded;
     this.#refusalOf = bytesGuard(setup);
     this.#oddities = new OddAggregates(groups.aggregates, context);
+    this.#lostRows = new LostRows(setup, rowOf);
     const options = { aggregates: groups.aggregates };
     this.#definition = new StateDefinition({ options, effects: { aggregates: RULE_EFFECTS }, log: context.log });
   }
@@ -111,6 +114,7 @@ class GroupedTable implements Step {
     if (item.key === '') return withoutKey(item, this.#discarded);
     const refusal = this.#refusalOf(item);
     if (refusal !== null) return refusal;
+    this.#lostRows.checkDropped(state);
     this.#definition.record(state);
     NEWEST.raise(state, item.timeMs);
     // A backlog gets no ticks. Each value forgets more deletions than it can add.
@@ -120,6 +124,7 @@ class GroupedTable implements Step {
   }
 
   takeDue({ state, nowMs, tickAgain }: StepScope): readonly Output[] {
+    this.#lostRows.checkDropped(state);
     const mayHaveMore = forgetDeletions(state, nowMs, DUE_MAX);
     const touched = new Set(takeBackErased(state));
     if (mayHaveMore || hasErased(state)) tickAgain?.();
@@ -148,6 +153,7 @@ class GroupedTable implements Step {
       item.value === null ? { rankMs, untilMs: Math.floor(nowMs) + DELETION_MS } : this.#joined(item, state);
     const hasLeft = before?.in !== undefined && removeMember(state, before.in.group, before.in.member);
     setRow(state, key, before, after);
+    this.#lostRows.onReplaced(before, after);
     return [hasLeft ? before.in?.group : undefined, after.in?.group].filter((group) => group !== undefined);
   }
 

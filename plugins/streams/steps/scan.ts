@@ -2,6 +2,7 @@
 
 import { fields, partitionCheck } from 'threadkeeper/plugin';
 import { asOf, contextOf, withValue } from '../item.ts';
+import { UnsortedPast } from '../notices/unsorted-past.ts';
 import { Seed } from '../seed.ts';
 import { NAME_OPTION, passed, type StepKind, userFunction, validated } from '../step.ts';
 import { type Add, addToDraft } from './drafts.ts';
@@ -20,10 +21,11 @@ export const scan = {
     return {
       name,
       hasState: true,
-      create({ context, isOnlyKept }) {
+      create(setup) {
+        const { context, isOnlyKept } = setup;
         const checkPartition = partitionCheck(context.log, 'key', 'each partition has its own total');
         seed.warnIfShared(context.log);
-        const order = new MixedOrder(context);
+        const [order, past] = [new MixedOrder(context), new UnsortedPast(setup)];
         return {
           ...totals.members('total'),
           apply(item, { state, partition }) {
@@ -34,7 +36,10 @@ export const scan = {
             const drafted = isOnlyKept && key !== '' ? addToDraft(add, seed.orStored(before), item, state) : null;
             const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
             const newestMs = totals.put(state, key, drafted === null ? seed.storable(total) : total, timeMs);
-            if (newestMs > timeMs) order.onOlderValue();
+            if (newestMs > timeMs) {
+              order.onOlderValue();
+              past.onOlderValue();
+            }
             const result = asOf(withValue(item, total), newestMs);
             return passed(drafted?.lent ? { ...result, lent: drafted.lent } : result);
           },

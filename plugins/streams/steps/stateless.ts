@@ -10,6 +10,7 @@ import {
   type StepKind,
   type StepPlan,
   synchronous,
+  type UserFunction,
   userFunction,
 } from '../step.ts';
 
@@ -24,9 +25,21 @@ export const filter = {
   keepsType: true,
   plan(given: unknown) {
     const accepts = userFunction(given, 'its argument');
-    return stateless((item) => (accepts(item.value, contextOf(item)) ? passed(item) : NOTHING));
+    return { create: () => filterStep(accepts) };
   },
 } satisfies StepKind;
+
+function filterStep(accepts: UserFunction): Step {
+  const listeners: ((item: Item) => void)[] = [];
+  return {
+    apply(item) {
+      if (accepts(item.value, contextOf(item))) return passed(item);
+      for (const listener of listeners) listener(item);
+      return NOTHING;
+    },
+    watchDrops: (listener) => void listeners.push(listener),
+  };
+}
 
 export const map = {
   keepsType: true,

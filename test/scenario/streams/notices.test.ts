@@ -3,7 +3,7 @@
 import { definePipeline, type From, type PipelineDefinition } from '../../../plugins/streams/index.ts';
 import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
 import { assert, suite } from '../../support/suite.ts';
-import { at, numbers, START_MS, TEN_SECONDS, topicOf } from './support.ts';
+import { at, numbers, START_MS, TEN_SECONDS, timeAt, topicOf } from './support.ts';
 
 const t = suite('scenario/streams/notices');
 let topology: TestTopology;
@@ -122,6 +122,129 @@ t('a definition that reads its own output is a notice, and a second definition c
   await run(definePipeline('copy', copy), definePipeline('count', count));
   await topology.publish(numbers, [at(0, 'a', 1), at(1, 'a', 1)]);
   assert.equal([await topology.stateOf('count', 'a'), notices()], [2, '']);
+});
+
+const tickets = topicOf<{ team: string; isOpen: boolean }>('tickets');
+const COUNT = { n: { by: 'count' } } as const;
+
+async function openAfter(definition: PipelineDefinition, changes: readonly (readonly [string, boolean])[]) {
+  await run(definition);
+  await topology.publish(
+    tickets,
+    changes.map(([key, isOpen], second) => at(second, key, { team: 'billing', isOpen })),
+  );
+  await topology.advance(2000);
+  return [((await topology.stateOf('load', 'billing')) as { n: number }).n, notices()];
+}
+
+const filtered = definePipeline('load', (from) =>
+  from(tickets)
+    .filter(({ isOpen }) => isOpen)
+    .map(({ team }) => team)
+    .groupBy((team) => team)
+    .aggregate(COUNT)
+    .keep(),
+);
+
+t('a filter that drops a change of a stored row is a notice, and the group null takes that row back', async () => {
+  const changes = [
+    ['a', true],
+    ['b', true],
+    ['a', false],
+  ] as const;
+  assert.equal(await openAfter(filtered, changes), [
+    2,
+    'filtered-row step groupBy: step filter has dropped a change of a stored row, so the old row still counts',
+  ]);
+  const advised = definePipeline('load', (from) =>
+    from(tickets)
+      .groupBy(({ team, isOpen }) => (isOpen ? team : null))
+      .aggregate(COUNT)
+      .keep(),
+  );
+  assert.equal(await openAfter(advised, changes), [1, '']);
+});
+
+t('a filter that drops only rows which are not stored at that moment raises no notice', async () => {
+  assert.equal(
+    await openAfter(filtered, [
+      ['a', false],
+      ['a', true],
+      ['b', false],
+    ]),
+    [1, ''],
+  );
+});
+
+t('a sample finds dropped changes behind thousands of harmless drops', async () => {
+  const rows = (prefix: string, count: number, isOpen: boolean) =>
+    Array.from({ length: count }, (_, n) => [`${prefix}${n}`, isOpen] as const);
+  const [, found] = await openAfter(filtered, [
+    ...rows('t', 100, true),
+    ...rows('x', 2000, false),
+    ...rows('t', 100, false),
+  ]);
+  assert.match(String(found), /^filtered-row/);
+});
+
+t(
+  "a window's result that replaces a row of another group is a notice, and a key for each window keeps both",
+  async () => {
+    const usersOfFirst = async (hasOwnKeys: boolean, seconds: readonly number[]) => {
+      const build = (from: From) => {
+        const windows = from(numbers).window(TEN_SECONDS, { early: true }).aggregate(COUNT);
+        const rows = hasOwnKeys ? windows.keyBy(({ key, start }) => `${key} ${start}`) : windows;
+        return rows
+          .groupBy(({ start }) => start)
+          .aggregate(COUNT)
+          .keep();
+      };
+      await run(definePipeline('users', build));
+      await topology.publish(
+        numbers,
+        seconds.map((second) => at(second, 'a', 1)),
+      );
+      return [((await topology.stateOf('users', timeAt(0))) as { n: number }).n, notices().split(' ')[0]];
+    };
+    assert.equal(await usersOfFirst(false, [0, 1]), [1, '']);
+    assert.equal(await usersOfFirst(false, [0, 10]), [0, 'replaced-window']);
+    assert.equal(await usersOfFirst(true, [0, 10]), [1, '']);
+  },
+);
+
+t(
+  'a scan or a dedupe that gets the past last is a notice in a reprocess with countLate, and process sorts it',
+  async () => {
+    const keptBy = async (sorts: boolean, countLate: boolean) => {
+      const build = (from: From) => {
+        const values = sorts ? from(numbers).process({ handle: (value) => ({ emit: [value] }) }) : from(numbers);
+        return values
+          .dedupe()
+          .scan((all, value) => `${all}${value}`, '')
+          .keep();
+      };
+      await topology?.close();
+      topology = await testTopology({ propagator: 'log', handlers: [definePipeline('order', build)] });
+      await topology.publish(numbers, [at(30, 'a', 3), at(10, 'a', 1), at(20, 'a', 2)]);
+      assert.is(notices(), '');
+      await topology.reprocess('order', { countLate });
+      await topology.catchUp('order');
+      return [await topology.stateOf('order', 'a'), notices().match(/^unsorted-past step \w+/gm)];
+    };
+    assert.equal(await keptBy(false, true), ['312', ['unsorted-past step dedupe', 'unsorted-past step scan']]);
+    assert.equal(await keptBy(false, false), ['312', null]);
+    assert.equal(await keptBy(true, true), ['123', null]);
+  },
+);
+
+t('the log names each step that discards values', async () => {
+  const build = (from: From) => [from(numbers).keep({ name: 'one' }), from(numbers).keep({ name: 'two' })];
+  await run(definePipeline('tables', build));
+  await topology.publish(numbers, { type: 'value', id: 'e1', data: 1 });
+  assert.equal(topology.lines.join('\n').match(/\w+ \w+ discards events .*? has no key/g), [
+    'step one discards events (no-key): event e1 has no key',
+    'step two discards events (no-key): event e1 has no key',
+  ]);
 });
 
 t.run();

@@ -50,13 +50,13 @@ export class Discards {
       const by = chain.inner === undefined ? `operator ${operator}` : `step ${stepName}`;
       this.#discarders[at] = by;
       const late = lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs());
-      const subject = `${operator} ${name} ${late?.reason}`;
+      const subject = `${by} ${name} ${late?.reason}`;
       const logged = late ? this.#loggedLate : this.#logged;
       if (logged.has(subject)) continue;
       logged.add(subject);
       const text = late
         ? `${by} discards events (late): ${lineOf(late)}`
-        : `operator ${operator} discards events (${cause}): ${detail}`;
+        : `${by} discards events (${cause}): ${detail.replace(`${by}: `, '')}`;
       log.warn(`${text}. Further ones are only counted, in status`);
     }
     for (const at of new Set(discards.flatMap(({ at, lateness }) => (lateness ? at : []))))

@@ -18,6 +18,7 @@ import { type CheckedPipeline, makeStep, stepThreadsOf } from '../../base/config
 import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
 import { builtInUrl } from '../../base/plugins/built-in.ts';
 import { OperatorStates } from '../../base/state/operator-states.ts';
+import type { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import type { AroundCall } from '../calls/call-slots.ts';
 import { roomCheckOf } from '../commit/key-records.ts';
@@ -127,7 +128,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     calls: await makeCalls(parts, links, services),
     newRoomCheck: () => roomCheckOf(intake),
   };
-  const site = parts.threads?.siteOf(steps) ?? new LocalSite({ ...steps, busy: watchBusy(checked, seams, follow) });
+  const site = parts.threads?.siteOf(steps) ?? new LocalSite({ ...steps, busy: watchBusy(parts, services, follow) });
   return new OperatorRunner({
     ...steps,
     pipeline,
@@ -184,9 +185,19 @@ async function makeCalls({ checked, intake }: OperatorParts, links: readonly Cha
   });
 }
 
-function watchBusy(checked: CheckedPipeline, { clock }: Seams, follow: FollowNotices): BusyThread | undefined {
-  const couldMove = definedSteps(checked.config) !== null && stepThreadsOf(checked) === 0;
-  return couldMove ? new BusyThread(() => clock.elapsedMs(), follow) : undefined;
+function watchBusy({ checked, intake }: OperatorParts, { seams, topics }: OperatorServices, follow: FollowNotices) {
+  if (definedSteps(checked.config) === null || stepThreadsOf(checked) > 0) return undefined;
+  const { subscription } = intake;
+  const use = () => ({
+    partitions: partitionsHere(subscription, topics.named(checked.config.topic)),
+    storesState: checked.operators[0]?.recipe.stateless === true || logsChanges(checked, subscription, topics),
+  });
+  return new BusyThread(() => seams.clock.elapsedMs(), follow, use);
+}
+
+/** How many of the topic's partitions this process has. */
+export function partitionsHere(subscription: Intake['subscription'], { propagator }: Topic): number {
+  return subscription.hasAssignments ? subscription.assignments().size : (propagator.partitionCount() ?? 0);
 }
 
 function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], signal: AbortSignal) {

@@ -6,6 +6,7 @@
 
 import { GivenWay, type GivenWayFacts } from '../../../../core/events/notices/given-way.ts';
 import { completing } from '../../../../core/events/notices/remarks.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { GIVE_WAY_MS } from '../../../../core/events/time/feeder-verdict.ts';
 import type { HeldPartition } from '../../../../core/events/time/held-partition.ts';
 import { LookPace } from '../../../../core/events/time/look-pace.ts';
@@ -96,7 +97,8 @@ export class PipelineHold implements Hold {
       { facts: () => this.#givenWayFacts, lookAgain: this.onNews, elapsedMs: () => this.#clock.elapsedMs() },
       completing(follow, (remark) => ({ ...remark, pipeline: options.config.name })),
     );
-    this.#overdue = new OverdueNotice('hold', options.config.name, follow, () => this.#overdueCause);
+    const waiter = definedSteps(options.config) === null ? 'operator' : 'definition';
+    this.#overdue = new OverdueNotice(waiter, options.config.name, follow, () => this.#overdueCause);
   }
 
   feeding(before: 'batch' | 'tick'): Promise<Feeding> {

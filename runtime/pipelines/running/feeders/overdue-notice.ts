@@ -2,20 +2,24 @@
 
 import { completing, type FollowNotices, type Remark } from '../../../../core/events/notices/remarks.ts';
 import { OVERDUE_MS } from '../../../../core/events/time/overdue.ts';
+import { LET_FEEDER_CATCH_UP } from '../../../../core/kit/findings/notice.ts';
 
 const SPAN = `${OVERDUE_MS / 1000} s`;
-const TEXTS = {
-  hold: (cause: string) => `a result of live events is more than ${SPAN} overdue, because ${cause}`,
-  merge: (cause: string) => `live events have waited for more than ${SPAN} in its merge, because ${cause}`,
+const RESULT = `a result of live events is more than ${SPAN} overdue`;
+/** Only the rc file's window and join have the option `hold`, which the usual advice names. */
+const WAITERS = {
+  operator: { what: RESULT },
+  definition: { what: RESULT, advice: LET_FEEDER_CATCH_UP },
+  merge: { what: `live events have waited for more than ${SPAN} in its merge`, advice: LET_FEEDER_CATCH_UP },
 };
 
 export class OverdueNotice {
-  readonly #waiter: keyof typeof TEXTS;
+  readonly #waiter: keyof typeof WAITERS;
   readonly #announce: () => void;
   readonly #cause: () => string | null;
 
   /** @param cause  null while nothing is overdue */
-  constructor(waiter: keyof typeof TEXTS, pipeline: string, follow: FollowNotices, cause: () => string | null) {
+  constructor(waiter: keyof typeof WAITERS, pipeline: string, follow: FollowNotices, cause: () => string | null) {
     this.#waiter = waiter;
     this.#cause = cause;
     this.#announce = completing(follow, (remark) => ({ ...remark, pipeline }))(this);
@@ -28,6 +32,8 @@ export class OverdueNotice {
 
   list(): readonly Remark[] {
     const cause = this.#cause();
-    return cause === null ? [] : [{ code: 'result-overdue', subject: cause, detail: TEXTS[this.#waiter](cause) }];
+    if (cause === null) return [];
+    const { what, ...advice } = WAITERS[this.#waiter];
+    return [{ code: 'result-overdue', subject: cause, detail: `${what}, because ${cause}`, ...advice }];
   }
 }

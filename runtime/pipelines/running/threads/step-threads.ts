@@ -19,7 +19,7 @@ import type { PluginSource } from '../../base/plugins/plugin-code.ts';
 import type { TableHost } from '../../base/state/table-host.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
-import { logsChanges } from '../../event-path/operators/make-operator-runner.ts';
+import { logsChanges, partitionsHere } from '../../event-path/operators/make-operator-runner.ts';
 import type { SiteParts, StepThreads } from '../../event-path/operators/runner-parts.ts';
 import { LocalSite, type StepSite } from '../../event-path/operators/step-site.ts';
 import { Pool } from './pool.ts';
@@ -162,7 +162,7 @@ class DefinitionThreads implements StepThreads {
     const { config } = this.#definition.checked;
     const { topic, subscription } = this.#definition.intake;
     const partitions = topic.propagator.partitionCount();
-    const assigned = subscription.hasAssignments ? subscription.assignments().size : (partitions ?? 0);
+    const assigned = partitionsHere(subscription, topic);
     const why = inputsOf(config).length > 1 ? 'from several inputs' : 'after a new key';
     return idleThreads({
       threads,
