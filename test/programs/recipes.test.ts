@@ -2,12 +2,24 @@
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import type { Plugin } from 'threadkeeper/plugin';
 import { testTopology, VirtualClock } from 'threadkeeper/testing';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { makePageProject, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('programs/recipes');
+
+/** The service that a recipe calls. It runs on the test's virtual clock, so it has no socket. */
+let rates: () => Promise<Response>;
+const realFetch = globalThis.fetch;
+t.before.each(() => {
+  rates = async () => Response.json(1.25);
+  globalThis.fetch = () => rates();
+});
+t.after.each(() => {
+  globalThis.fetch = realFetch;
+});
 
 const PAGES = [
   'docs/recipes.md',
@@ -32,7 +44,7 @@ const timeOf = (cell = '') => new Date(`${cell.includes(' ') ? cell.replace(' ',
 async function loadDefinition(code: string) {
   const project = makePageProject({ text: '', files: new Map([['example.mjs', code]]) });
   const example = await import(pathToFileURL(join(project.path, 'example.mjs')).href).finally(() => project.remove());
-  return { handlers: Object.values(example) };
+  return { handlers: Object.values<Plugin>(example) };
 }
 
 /** The clock follows the rows, as it would live. */
@@ -92,6 +104,33 @@ t('docs/importing.md: a reprocess turns its history into the rows that it shows'
     const hours = topology.events('hours').map(({ event }) => propertiesOf(event.data));
     const rows = hours.map(({ key, start, wh }) => `| ${key} | ${start} | ${wh} |`);
     assert.equal(rows.sort(), text.match(/^\| \w+ \| 2026.+$/gm));
+  } finally {
+    await topology.close();
+  }
+});
+
+t('docs/recipes.md: the service call survives an outage of a minute', async () => {
+  const [, code] = /## A service call[\s\S]+?```js\n([\s\S]+?)```/.exec(readPage('docs/recipes.md').text) ?? [];
+  const topology = await testTopology(
+    await loadDefinition(`import { definePipeline } from 'threadkeeper/streams';\n${code}`),
+  );
+  const usual = rates;
+  const refused = () => Promise.reject(new TypeError('fetch failed'));
+  const overloaded = async () => new Response('', { status: 503 });
+  try {
+    for (const [n, outage] of [refused, overloaded].entries()) {
+      rates = outage;
+      await topology.publish('payments', {
+        type: 'payment',
+        partitionkey: 'shop',
+        data: { cents: 400 * (n + 1), currency: 'GBP' },
+      });
+      await topology.advance(30_000);
+    }
+    assert.equal(topology.events('euros'), []);
+    rates = usual;
+    await topology.advance(60_000);
+    assert.equal([topology.events('euros').map(({ event }) => event.data), topology.deadLetters()], [[500, 1000], []]);
   } finally {
     await topology.close();
   }
