@@ -61,6 +61,7 @@ export class Metrics {
 
   onAttempted(attempt: EndedAttempt): void {
     const { pipeline, kind, outcome, error, ms } = attempt;
+    if (attempt.ofStep === 'throw') return;
     this.#attemptDuration.record(ms / 1000, labelsOf(attempt));
     if (kind !== 'job' && kind !== 'step') return;
     const name = isError(error) ? error.name : '_OTHER';

@@ -145,12 +145,16 @@ class Telemetry {
     return { carried: carried(span, thread) };
   }
 
-  beginAttempt({ id, kind, name, startedAtMs }: AttemptInfo, event: CloudEvent): void {
-    if (kind !== 'run' && this.#processing.get(event)?.span) return;
+  beginAttempt({ id, kind, name, startedAtMs, ofStep }: AttemptInfo, event: CloudEvent): void {
+    if (kind !== 'run' && ofStep === undefined && this.#processing.get(event)?.span) return;
     const options = { kind: this.#api.SpanKind.CONSUMER, startTime: new Date(startedAtMs) };
     this.#attempts.set(
       id,
-      this.#tracer.startSpan(kind === 'step' ? name : `${kind} ${name}`, options, this.#traceOf(event)),
+      this.#tracer.startSpan(
+        kind === 'step' || ofStep !== undefined ? name : `${kind} ${name}`,
+        options,
+        this.#traceOf(event),
+      ),
     );
   }
 

@@ -1,16 +1,16 @@
-/** What plugins see of an attempt: one call of a handler, a task, a job, a step or a consumer's work (E420). */
+/** What plugins see of an attempt: one call of a handler, a task, a job, a step, `mapAsync` or a consumer's work (E420). */
 
 /** What the hook `attempting` receives. */
 export interface AttemptInfo {
   /** Pairs `attempting` with `attempted`. No other attempt in this process has it. */
   readonly id: string;
-  /** A workflow's `run` is reported only if it throws. A call of `onTask` is an `event`. */
+  /** A workflow's `run` is reported only if it throws. A call of `onTask` or `mapAsync` is an `event`, and so is a definition's step that throws. */
   readonly kind: 'event' | 'timer' | 'task' | 'job' | 'step' | 'undo' | 'onFailure' | 'consume' | 'run';
   /** For a consumer, its group. */
   readonly pipeline: string;
   /** Null for an event without a key, and for a consumer's batch of several keys. */
   readonly key: string | null;
-  /** The type of an event, or the name of a timer, task, job, step or workflow. For a consumer, its topic. */
+  /** The type of an event, or the name of a timer, task, job, step or workflow. For a consumer, its topic. For a definition, its step. */
   readonly name: string;
   /** From 1. A consumer has no retries, so its number is always 1. */
   readonly attempt: number;
@@ -18,6 +18,8 @@ export interface AttemptInfo {
   readonly startedAtMs: number;
   /** The trace of the event that has caused the work. */
   readonly traceparent: string | undefined;
+  /** @internal Set for a definition: a call of `mapAsync`, or another step that has thrown. No metric counts the latter. */
+  readonly ofStep?: 'call' | 'throw';
 }
 
 /** What the hook `attempted` receives. */

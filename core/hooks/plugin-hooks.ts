@@ -148,7 +148,7 @@ export interface AttemptHooks {
   readonly attempting: NamedTap<[attempt: AttemptInfo, event: CloudEvent], void>;
   /** Called once for each `attempting`, when the outcome is known. */
   readonly attempted: NamedTap<[attempt: EndedAttempt, event: CloudEvent], void>;
-  /** Like `callContext`, for the attempts whose `attempting` is on time: those of tasks, jobs, steps and consumers. */
+  /** Like `callContext`, for the attempts whose `attempting` is on time: those of tasks, jobs, steps, consumers and `mapAsync`. */
   readonly attemptContext: NamedTap<[], AttemptContext>;
   /** @internal Called after the commit that ends a job or a run, while attempts are watched. */
   readonly runEnded?: NamedTap<[pipeline: string, status: string], void>;
@@ -325,7 +325,12 @@ export class HookTable {
 
   /** Otherwise attempts are neither timed nor described. */
   get watchesAttempts(): boolean {
-    return this.meter !== null || this.#hasAttemptContext || this.attempting.isUsed() || this.attempted.isUsed();
+    return this.meter !== null || this.#hasAttemptContext || this.hearsAttempts;
+  }
+
+  /** Whether a plugin taps `attempting` or `attempted`. */
+  get hearsAttempts(): boolean {
+    return this.attempting.isUsed() || this.attempted.isUsed();
   }
 
   /** Ends loading. Idempotent. */

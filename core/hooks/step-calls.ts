@@ -7,7 +7,10 @@
 
 import type { Delivery } from '../events/contracts.ts';
 import type { CloudEvent } from '../events/envelope/envelope.ts';
+import type { Failure } from '../events/results/failure.ts';
 import type { EventRetryPolicy } from '../events/scheduling/poison.ts';
+import type { PlainError } from '../events/tasks/task-record.ts';
+import type { AttemptContext } from './attempts.ts';
 
 /** A step `mapAsync`. */
 export interface CallingStep {
@@ -26,8 +29,26 @@ export interface ValueCall<Result> {
   /** For a look inside. */
   readonly key: string;
   readonly value: unknown;
-  /** One attempt. It creates no signal unless the user's function asks for it. */
-  invoke(attempt: { readonly signal: AbortSignal }): Promise<Result>;
+  /**
+   * One attempt. It creates no signal unless the user's function asks for it.
+   * @param contexts  its values of the hook `attemptContext`, for a worker thread
+   */
+  invoke(attempt: { readonly signal: AbortSignal }, contexts?: readonly unknown[]): Promise<Result>;
+}
+
+/** What an attempt has thrown on a worker thread. */
+export interface RemoteThrow {
+  readonly failure: Failure;
+  readonly plain: PlainError;
+}
+
+export class RemoteCallError extends Error {
+  readonly thrown: RemoteThrow;
+
+  constructor(thrown: RemoteThrow) {
+    super(thrown.failure.message);
+    this.thrown = thrown;
+  }
 }
 
 export interface PrepareScope {
@@ -52,6 +73,8 @@ export interface StepCalls {
   readonly steps: readonly CallingStep[];
   /** With worker threads: how many events are in the steps before, between or after their calls. */
   readonly inSteps?: number;
+  /** With worker threads: the contexts whose modules those have loaded. */
+  readonly remoteContexts?: readonly AttemptContext[];
   /** Never rejects. */
   prepare(event: CloudEvent, scope: PrepareScope): Promise<Prepared>;
 }

@@ -67,6 +67,7 @@ export function definePipeline<Streams extends Built>(
         keptTables: tables,
         stepThreads: threads,
         stepLines: steps,
+        hasCalls: nodes.some(({ kind }) => kind === 'mapAsync'),
         stateless: graph.clock === null,
         flow: () => flow,
         create: (_, context) => operatorOf(graph, context),

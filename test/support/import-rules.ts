@@ -148,6 +148,7 @@ const OF_OPERATORS = [
 const OF_STREAMS = [
   'core/events/scheduling/poison.ts',
   'core/hooks/step-calls.ts',
+  'core/hooks/step-error.ts',
   'core/kit/fields.ts',
   'core/events/state/kept-values.ts',
   'core/events/envelope/carried-record.ts',

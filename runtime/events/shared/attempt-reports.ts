@@ -16,9 +16,11 @@ export class AttemptReport {
   readonly #event: CloudEvent;
 
   /** Calls the hook `attempting`. */
-  constructor(hooks: HookTable, { kind, pipeline, key, name, attempt, startedAtMs }: AttemptFacts, event: CloudEvent) {
+  constructor(hooks: HookTable, facts: AttemptFacts, event: CloudEvent) {
+    const { kind, pipeline, key, name, attempt, startedAtMs, ofStep } = facts;
     const traceparent = traceOf(event)?.traceparent;
-    this.attempt = { id: String(++lastId), kind, pipeline, key, name, attempt, startedAtMs, traceparent };
+    const info = { id: String(++lastId), kind, pipeline, key, name, attempt, startedAtMs, traceparent };
+    this.attempt = ofStep === undefined ? info : Object.assign(info, { ofStep });
     this.#hooks = hooks;
     this.#event = event;
     hooks.attempting.call(this.attempt, event);
@@ -28,7 +30,8 @@ export class AttemptReport {
   end(end: Pick<EndedAttempt, 'outcome' | 'ms' | 'error'>, dueAtMs: number | null): void {
     const { meter, attempted } = this.#hooks;
     const { outcome, ms } = end;
-    meter?.countAttempt(this.attempt, end, this.attempt.attempt === 1 ? dueAtMs : null);
+    if (this.attempt.ofStep !== 'throw')
+      meter?.countAttempt(this.attempt, end, this.attempt.attempt === 1 ? dueAtMs : null);
     if (!attempted.isUsed()) return;
     const error = outcome === 'retry' || outcome === 'failed' ? end.error : undefined;
     attempted.call(Object.assign({}, this.attempt, { ms, outcome, error }), this.#event);

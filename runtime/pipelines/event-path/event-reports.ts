@@ -94,8 +94,8 @@ export class EventReports implements CallWatcher {
   }
 }
 
-export function attemptKindsOf({ handler }: CheckedPipeline): readonly AttemptFacts['kind'][] {
-  if (handler === null) return [];
+export function attemptKindsOf({ handler, operators }: CheckedPipeline): readonly AttemptFacts['kind'][] {
+  if (handler === null) return operators[0]?.recipe.hasCalls ? ['event'] : [];
   const runs = handler.view?.runs;
   if (runs !== undefined) return runs.startRules.isJob ? ['job', 'onFailure'] : ['step', 'undo', 'run', 'onFailure'];
   const kinds: AttemptFacts['kind'][] = ['event'];
@@ -106,7 +106,7 @@ export function attemptKindsOf({ handler }: CheckedPipeline): readonly AttemptFa
 }
 
 /** For a failure that the runtime has found. A timeout looks as a task's does. */
-function errorOf({ message, isTimeout, code }: Failure): Error {
+export function errorOf({ message, isTimeout, code }: Failure): Error {
   if (isTimeout) return errorFrom({ name: 'TimeoutError', message, code: 'timeout' });
   return errorFrom({ name: 'Error', message, ...(code !== undefined && { code }) });
 }

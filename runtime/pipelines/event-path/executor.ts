@@ -48,7 +48,7 @@ import { instantOf, type Seams } from '../../events/shared/seams.ts';
 import { announceCall } from '../../kit/call-starts.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
 import { EventProgress, nameOfEvent } from '../base/handler/event-progress.ts';
-import type { HandlerRunner, Run, RunSource } from '../base/handler/handler-runner.ts';
+import type { EndListener, HandlerRunner, Run, RunSource } from '../base/handler/handler-runner.ts';
 import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../base/handler/outcome.ts';
 import type { StartGate } from '../base/memory/start-gate.ts';
 import type { StateMirror } from '../base/state/state-mirror.ts';
@@ -155,7 +155,7 @@ export class Executor implements RunSource, CommitListener {
   activeMs: number;
   readonly #options: ExecutorOptions;
   readonly #scheduler: Scheduler;
-  readonly #reports: EventReports | undefined;
+  readonly #reports: EndListener | null | undefined;
   /** Events whose current attempt the hook `handling` has seen. */
   readonly #announced = new WeakSet<PendingEvent>();
   /** Events that the hook has yet to see; null if it has no taps. */
@@ -168,8 +168,9 @@ export class Executor implements RunSource, CommitListener {
   constructor(options: ExecutorOptions) {
     this.#options = options;
     this.#scheduler = options.scheduler;
-    this.#reports = options.runner.watch && new EventReports(options);
-    if (this.#reports) options.runner.watch?.(this.#reports);
+    const reports = options.runner.watch && new EventReports(options);
+    if (reports) options.runner.watch?.(reports);
+    this.#reports = reports ?? options.runner.reports;
     this.#now = instantOf(options.seams.clock);
     this.activeMs = this.#now.elapsedMs;
     const { runner, guard } = options;

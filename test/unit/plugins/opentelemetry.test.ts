@@ -21,6 +21,8 @@ import { eventually } from '../../support/eventually.ts';
 import mail from '../../support/logging-job.ts';
 import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
+import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
+import { unchecked } from '../../support/unchecked.ts';
 
 const telemetry = suite('plugins/opentelemetry');
 
@@ -33,6 +35,7 @@ metrics.setGlobalMeterProvider(meters);
 telemetry.before.each(() => spans.reset());
 
 const SPAN_HANDLER = new URL('./span-handler.js', import.meta.url).href;
+const SPAN_STEPS = new URL('./span-steps.js', import.meta.url).href;
 const SENDER = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
 
 /** Passes events on to `out`, and gives up those that are bad. */
@@ -165,6 +168,43 @@ for (const threads of [0, 1]) {
     assert.equal(Object.fromEntries(seen), Object.fromEntries(ids));
     if (threads === 0) assert.ok(processed.every(({ attributes }) => attributes['shop.seen'] === true));
   });
+
+  telemetry(
+    `with ${threads} threads, a call of mapAsync has its own active span, and a step that throws has one too`,
+    async () => {
+      context.setGlobalContextManager(contextManager(ROOT_CONTEXT));
+      const folder = makeTemporaryDirectory('spans');
+      const runtime = await start({
+        config: {
+          ensemble: { replicas: 1, clientPort: 0, dataDir: folder.path, forceSync: false },
+          plugins: ['threadkeeper/opentelemetry'],
+          propagator: 'log',
+          pipelines: unchecked([SPAN_STEPS, { name: 'spans', threads }]),
+        },
+        log: () => undefined,
+      });
+      const spanOf = (name: string, key: string) =>
+        spans.getFinishedSpans().find((span) => span.name === name && span.attributes['threadkeeper.key'] === key);
+      try {
+        await runtime.publish(
+          'in',
+          ['a', 'bad', 'b'].map((partitionkey) => ({ type: 'seen', partitionkey, traceparent: SENDER })),
+        );
+        await runtime.catchUp('spans');
+        for (const key of ['a', 'b']) {
+          assert.equal(nameAndParent(spanOf('mapAsync', key)), ['mapAsync', SENDER.split('-')[2]]);
+          assert.is(await runtime.stateOf('spans', key), spanOf('mapAsync', key)?.spanContext().spanId);
+        }
+      } finally {
+        await runtime.close();
+        context.disable();
+        folder.remove();
+      }
+      assert.equal(spanOf('tap', 'bad')?.status, { code: SpanStatusCode.ERROR, message: 'no good' });
+      const attempts = (await counted()).filter((line) => line.startsWith('threadkeeper.attempt.duration spans'));
+      assert.equal(attempts, [`threadkeeper.attempt.duration spans done ${3 * (threads + 1)}`]);
+    },
+  );
 }
 
 telemetry("a run that your program starts is one trace, through a retry, and continues the caller's", async () => {

@@ -7,6 +7,7 @@
 
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { StateSize } from '../../../../core/events/operators/stream-status.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
@@ -15,6 +16,7 @@ import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { Outlooks, StoredTimes } from '../../../../core/events/time/held-partition.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
 import type { Ticker } from '../../../../core/hooks/steps.ts';
+import type { AttemptOutcome } from '../../../events/shared/attempt-reports.ts';
 import type { HeldTime, LargeState, PipelineStatus } from '../pipeline-status.ts';
 import type { WatchedCall } from './call-watch.ts';
 import type { EventProgress } from './event-progress.ts';
@@ -54,6 +56,8 @@ export interface HandlerRunner {
   listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void;
   /** Sets who hears of the handler's calls. Operators make no attempts, and lack it. */
   watch?(watcher: CallWatcher): void;
+  /** A definition reports its failures itself, once it hears what has become of their events. */
+  readonly reports?: EndListener | null;
   /** Takes as many events as it has room for. */
   feed(source: RunSource): void;
   /** Running calls continue. Nothing starts while they exceed the new limits. */
@@ -221,4 +225,9 @@ export interface RunSource {
   takeBatch(max: number): readonly PendingEvent[];
   /** Runs have been taken, and are about to start. */
   announce?(): void;
+}
+
+/** Hears what has become of each event that has started. */
+export interface EndListener {
+  end(event: PendingEvent, outcome: AttemptOutcome, failure?: Failure): void;
 }

@@ -10,18 +10,22 @@
  * A call keeps its slot through its retries. So a service that is down gets no more calls than there are slots.
  */
 
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CallCounts } from '../../../../core/events/operators/stream-status.ts';
 import { type Failure, failureOf, timeoutFailure } from '../../../../core/events/results/failure.ts';
+import { errorFrom } from '../../../../core/events/results/task-changes.ts';
 import type { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import { decideAfterFailure, type EventRetryPolicy, type Outage } from '../../../../core/events/scheduling/poison.ts';
-import type { CallingStep, ValueCall } from '../../../../core/hooks/step-calls.ts';
+import { type CallingStep, RemoteCallError, type ValueCall } from '../../../../core/hooks/step-calls.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { Attempt, type Caller, type Ending } from '../../../events/shared/attempt.ts';
 import { logRetry } from '../../../events/shared/retry-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { announceCall } from '../../../kit/call-starts.ts';
+import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { nameOfEvent } from '../../base/handler/event-progress.ts';
+import { errorOf } from '../event-reports.ts';
+import type { CallReport, CallReports } from './call-reports.ts';
 
 /** A longer timer would fire at once. */
 const TIMER_MAX_MS = 2 ** 31 - 1;
@@ -39,6 +43,7 @@ export interface CallOptions {
   readonly retry: EventRetryPolicy;
   readonly seams: Seams;
   readonly aroundCall?: AroundCall | undefined;
+  readonly reports: CallReports;
 }
 
 interface SlotsOptions extends CallOptions {
@@ -55,16 +60,18 @@ export class Call {
   failure: Failure | null = null;
   outage: Outage | null = null;
   startedMs = 0;
+  /** That of its running attempt. Null if nobody listens. */
+  report: CallReport | null = null;
   /** Ends its attempt or its backoff. */
   stop: (reason: Error) => void = () => {};
   readonly request: ValueCall<unknown>;
-  readonly event: CloudEvent;
+  readonly delivery: Delivery;
   readonly resolve: (result: unknown) => void;
   readonly reject: (error: Error) => void;
 
-  constructor(request: Call['request'], event: CloudEvent, resolve: Call['resolve'], reject: Call['reject']) {
+  constructor(request: Call['request'], delivery: Delivery, resolve: Call['resolve'], reject: Call['reject']) {
     this.request = request;
-    this.event = event;
+    this.delivery = delivery;
     this.resolve = resolve;
     this.reject = reject;
   }
@@ -94,7 +101,7 @@ export class CallSlots {
   readonly #counts = { waiting: 0, retried: 0, calls: 0, totalMs: 0 };
 
   constructor(step: CallingStep, options: SlotsOptions) {
-    const { pipeline, seams, aroundCall } = options;
+    const { seams } = options;
     const own = Object.entries(step.retry).filter(([, value]) => value !== undefined);
     this.step = step;
     this.#options = options;
@@ -104,9 +111,8 @@ export class CallSlots {
       kind: 'call',
       timeoutMs: step.timeoutMs,
       startTimer: seams.startTimer ?? systemTimer,
-      call: (attempt) =>
-        aroundCall?.(pipeline, attempt.signal, () => attempt.work.request.invoke(attempt)) ??
-        attempt.work.request.invoke(attempt),
+      // Otherwise a call would inherit the context of the request that has published an event, or of the call before it.
+      call: (attempt) => inEmptyContext(() => this.#invoke(attempt)),
       onEnd: (attempt, ending) => this.#onEnd(attempt, ending),
     };
   }
@@ -150,14 +156,17 @@ export class CallSlots {
       call.stop(reason);
       if (status === 'waiting') this.#counts.waiting -= 1;
       else if (status !== 'running') this.calls.delete(call);
-      this.#options.streaks.onGone(call.event.id);
+      this.#options.streaks.onGone(call.delivery.event.id);
       call.reject(reason);
     }
   }
 
   /** Call it after `abort`. It reports nothing more. */
   close(reason: Error): void {
-    for (const attempt of this.#attempts) attempt.abandon(reason);
+    for (const attempt of this.#attempts) {
+      attempt.abandon(reason);
+      attempt.work.report?.end('aborted');
+    }
     this.#attempts.clear();
     this.calls.clear();
   }
@@ -180,8 +189,17 @@ export class CallSlots {
     call.startedMs = this.#options.seams.clock.elapsedMs();
     call.stop = (reason) => attempt.abort(reason);
     this.#attempts.add(attempt);
+    call.report = this.#options.reports.begin(call);
     announceCall(this.#options.pipeline);
     attempt.run();
+  }
+
+  #invoke(attempt: Attempt<Call, unknown>): Promise<unknown> {
+    const { pipeline, aroundCall, reports } = this.#options;
+    const { request, report } = attempt.work;
+    const invoke = () => request.invoke(attempt, report?.contexts);
+    const call = aroundCall === undefined ? invoke : () => aroundCall(pipeline, attempt.signal, invoke);
+    return report === null || reports.enter === null ? call() : reports.enter(report.contexts, call);
   }
 
   #onEnd(attempt: Attempt<Call, unknown>, ending: Ending<unknown>): void {
@@ -190,10 +208,12 @@ export class CallSlots {
     this.#attempts.delete(attempt);
     this.#counts.calls += 1;
     this.#counts.totalMs += seams.clock.elapsedMs() - call.startedMs;
-    if (call.status === 'ended' || ending.type === 'aborted') this.#free(call);
-    else if (ending.type === 'threw') this.#onFailed(call, failureOf(ending.error));
-    else if (ending.type === 'timed out') this.#onFailed(call, timeoutFailure(ending.afterMs));
+    if (call.status === 'ended' || ending.type === 'aborted') {
+      call.report?.end('aborted');
+      this.#free(call);
+    } else if (ending.type !== 'returned') this.#onFailed(call, ending);
     else {
+      call.report?.end('done');
       streaks.onSucceeded(this.step.name);
       call.resolve(ending.value);
       this.#free(call);
@@ -201,14 +221,18 @@ export class CallSlots {
     onChange();
   }
 
-  #onFailed(call: Call, failure: Failure): void {
+  #onFailed(call: Call, ending: FailedEnding): void {
     const { seams, streaks } = this.#options;
-    const { attempt, outage, event, request } = call;
+    const { attempt, outage, request } = call;
+    const { event } = call.delivery;
+    const failure = failureIn(ending);
     const nowMs = seams.clock.elapsedMs();
     const failed = { kind: 'call', attempt, together: 1, failure, outage, chance: seams.random(), nowMs } as const;
     const next = decideAfterFailure(failed, this.#policy);
     const retryInMs = next.type === 'retry' ? next.atMs - nowMs : null;
     streaks.onFailed(this.step.name, { id: event.id, failure, retryInMs }, nowMs);
+    const retried = failure.usesAttempt === false ? 'wait' : 'retry';
+    call.report?.end(next.type === 'retry' ? retried : 'failed', thrownIn(ending));
     if (next.type !== 'retry') {
       call.reject(new CallError(call, failure));
       // Its event's other calls are aborted first. `fill` follows that.
@@ -238,4 +262,17 @@ export class CallSlots {
     this.calls.delete(call);
     this.fill();
   }
+}
+
+type FailedEnding = Extract<Ending<unknown>, { readonly type: 'threw' | 'timed out' }>;
+
+function failureIn(ending: FailedEnding): Failure {
+  if (ending.type === 'timed out') return timeoutFailure(ending.afterMs);
+  return ending.error instanceof RemoteCallError ? ending.error.thrown.failure : failureOf(ending.error);
+}
+
+/** The error that the hook `attempted` gets. */
+function thrownIn(ending: FailedEnding): unknown {
+  if (ending.type === 'timed out') return errorOf(failureIn(ending));
+  return ending.error instanceof RemoteCallError ? errorFrom(ending.error.thrown.plain) : ending.error;
 }

@@ -128,10 +128,14 @@ export class CallsAhead implements RunnerCalls {
   }
 
   /** For an event of a batch. */
-  preparedFor(event: PendingEvent): Prepared {
+  preparedFor(event: PendingEvent): readonly Prepared[] {
     const prepared = this.#begun.get(event)?.calling.prepared;
     invariant(prepared != null, 'E650: an event starts once its calls have ended');
-    return prepared;
+    return [prepared];
+  }
+
+  hasFailedCall(event: PendingEvent): boolean {
+    return this.#begun.get(event)?.calling.callError != null;
   }
 
   /** An event that has failed for good is called again if someone releases it. */
@@ -198,7 +202,7 @@ export class CallsAhead implements RunnerCalls {
       begun.bytes += bytes;
       this.#bytes += bytes;
       // Its dead letter counts the attempts of the call.
-      event.attempt = Math.max(event.attempt, calling.attempts);
+      event.attempt = Math.max(event.attempt, calling.callError?.attempts ?? 1);
       this.#fill();
       this.#changeSoon();
     });

@@ -15,19 +15,19 @@ export class CallingEvent {
   /** Why nobody needs it any more. */
   aborted: Error | null = null;
 
-  /** How often the call that has failed it was attempted. */
-  get attempts(): number {
+  /** Null unless a call has failed it. */
+  get callError(): CallError | null {
     const error = this.prepared?.failure?.error;
-    return error instanceof CallError ? error.attempts : 1;
+    return error instanceof CallError ? error : null;
   }
 
   /** The event's calls for a key that have not ended. */
   inspect(key: string): readonly InspectedItem[] {
     return this.calls
       .filter(({ request, status }) => request.key === key && status !== 'ended')
-      .map(({ request, event, status, attempt, failure }) => ({
+      .map(({ request, delivery, status, attempt, failure }) => ({
         kind: `${request.step.name}: ${status === 'due' ? 'retrying' : status} call`,
-        name: event.id,
+        name: delivery.event.id,
         value: { value: request.value, attempt, ...(failure !== null && { error: failure.message }) },
       }));
   }
@@ -89,7 +89,7 @@ export class EventCalls {
     const call = <Result>(request: ValueCall<Result>) =>
       new Promise<Result>((resolve, reject) => {
         if (calling.aborted !== null) return reject(calling.aborted);
-        const one = new Call(request, event, resolve as Call['resolve'], reject);
+        const one = new Call(request, delivery, resolve as Call['resolve'], reject);
         calling.calls.push(one);
         this.#slotsOf(request.step).add(one);
         this.#afterSteps();

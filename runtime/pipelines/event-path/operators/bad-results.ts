@@ -16,6 +16,7 @@ import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { letterOf } from '../dead-letters/dead-letters.ts';
 import { type CausedLetter, stepOf } from './failed-events.ts';
+import type { StepThrow } from './step-reports.ts';
 
 const RESUME_AFTER = 'resumeafter';
 
@@ -24,6 +25,8 @@ export interface PlacedResult extends ResultFailure {
   readonly partition: number;
   /** Of the event that has released it; -1 for a tick. */
   readonly offset: number;
+  /** Set if it comes from a worker thread, because its `error` is then only a description. */
+  readonly thrown?: StepThrow;
 }
 
 interface BadResultsOptions {

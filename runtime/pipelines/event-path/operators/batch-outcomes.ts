@@ -18,6 +18,7 @@ import type { BatchSize } from './gathering.ts';
 import type { StageResult } from './handler-stage.ts';
 import type { HeldClocks } from './held-clocks.ts';
 import type { RunnerParts } from './runner-parts.ts';
+import { throwIn } from './step-reports.ts';
 
 type EventFates = Required<Pick<OperatorBatch, 'failed' | 'discarded'>>;
 
@@ -113,7 +114,7 @@ export class BatchOutcomes {
     return emitted.map((one) => ({ ...one, event: inRound(one.event, round) }));
   }
 
-  #staged({ states, results }: BatchOutput, { tables, held, onSettled }: StagedParts, counts: BatchCounts) {
+  #staged({ states, results, badResults }: BatchOutput, { tables, held, onSettled }: StagedParts, counts: BatchCounts) {
     return {
       partitions: [...states.keys()],
       committed: () => {
@@ -122,6 +123,7 @@ export class BatchOutcomes {
         tables.committed();
         held?.committed();
         this.#parts.orders.onCommitted();
+        for (const { event, error, thrown } of badResults) this.#parts.reports?.report(event, thrown ?? throwIn(error));
         this.#parts.discards.add(counts, this.#parts.chain, this.#parts.seams);
       },
       aborted: (why: 'refused' | 'fenced') => {

@@ -102,8 +102,11 @@ export class Batches {
     if (rest !== null) fates.left.push(rest);
   }
 
-  #addFailed(event: PendingEvent, { delivery, failure, by, isGivenUp }: FailedEvent, fates: Fates): void {
-    if (event.isRange) this.#parts.ranges.replace(event, delivery);
+  #addFailed(event: PendingEvent, { delivery, failure, by, thrown, isGivenUp }: FailedEvent, fates: Fates): void {
+    const { ranges, calls, reports } = this.#parts;
+    if (event.isRange) ranges.replace(event, delivery);
+    // A call that has failed is reported already.
+    if (thrown !== undefined && !calls?.hasFailedCall(event)) reports?.onThrown(event, thrown);
     if (isGivenUp && by !== undefined) {
       fates.done.push(event);
       fates.failed.set(event, this.#parts.failedEvents.giveUp(event, failure, by));

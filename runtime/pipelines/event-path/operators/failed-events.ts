@@ -17,6 +17,7 @@ import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { letterOf } from '../dead-letters/dead-letters.ts';
+import { throwIn } from './step-reports.ts';
 
 /** A batch ends with so many. Its commit writes their dead letters in one piece, while the host's requests wait. */
 export const FAILED_MAX = 64;
@@ -65,6 +66,10 @@ export function failureIn(error: unknown): Failure {
 
 export function stepOf({ plugin, operator }: OperatorError): StepName {
   return { plugin, hook: `operator ${operator}` };
+}
+
+export function describeThrow(error: OperatorError) {
+  return { failure: failureIn(error), by: stepOf(error), thrown: throwIn(error) };
 }
 
 /** A dead letter, with the offset of the event that has led to it. */

@@ -20,6 +20,7 @@ import { builtInUrl } from '../../base/plugins/built-in.ts';
 import { OperatorStates } from '../../base/state/operator-states.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
+import { CallReports } from '../calls/call-reports.ts';
 import type { AroundCall } from '../calls/call-slots.ts';
 import { roomCheckOf } from '../commit/key-records.ts';
 import type { Intake, StoreView } from '../intake/intake.ts';
@@ -35,6 +36,7 @@ import { OperatorRunner } from './operator-runner.ts';
 import { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
 import type { StepThreads } from './runner-parts.ts';
+import { StepReports } from './step-reports.ts';
 import { LocalSite } from './step-site.ts';
 import { TimeOrders } from './time-orders.ts';
 import { WaitingResults } from './waiting-results.ts';
@@ -133,6 +135,8 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     ...steps,
     pipeline,
     site,
+    reports:
+      chain.inner === undefined ? null : new StepReports({ pipeline, hooks: services.hooks, clock: seams.clock }),
     failedEvents: new FailedEvents({ config: checked.config, topic: topics.named(topic), clock: seams.clock }),
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,
@@ -175,13 +179,14 @@ async function makeCalls({ checked, intake }: OperatorParts, links: readonly Cha
   if (calls === undefined) return null;
   const { CallsAhead } = await import('../calls/calls-ahead.ts');
   const { name: pipeline, handling } = checked.config;
-  const { seams, aroundCall } = services;
+  const { seams, hooks, aroundCall } = services;
   return new CallsAhead(calls, {
     pipeline,
     retry: handling.retry,
     scheduler: intake.scheduler,
     seams,
     aroundCall,
+    reports: await CallReports.open({ pipeline, hooks, seams, remoteContexts: calls.remoteContexts }),
   });
 }
 

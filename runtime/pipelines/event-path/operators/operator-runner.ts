@@ -89,6 +89,10 @@ export class OperatorRunner implements HandlerRunner {
     return this.#parts.calls;
   }
 
+  get reports(): RunnerParts['reports'] {
+    return this.#parts.reports;
+  }
+
   get resultsOutage(): string | null {
     return this.#parts.site.outage;
   }

@@ -16,6 +16,7 @@ import type { HeldClocks } from './held-clocks.ts';
 import type { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
 import type { StepParts } from './step-parts.ts';
+import type { StepReports } from './step-reports.ts';
 import type { StepSite } from './step-site.ts';
 import type { TimeOrders } from './time-orders.ts';
 
@@ -31,6 +32,8 @@ export interface RunnerParts extends StepParts {
   readonly gathering: Gathering;
   /** Null without `mapAsync`. */
   readonly calls: CallsAhead | null;
+  /** Null unless it runs a definition. */
+  readonly reports: StepReports | null;
   readonly states: OperatorStates;
   readonly discards: Discards;
   /** See `roomCheckOf`. */

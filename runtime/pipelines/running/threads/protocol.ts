@@ -12,6 +12,7 @@ import type { Outlook } from '../../../../core/events/operators/timed-operator.t
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { WrittenLine } from '../../../../core/hooks/context-log.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
+import type { RemoteThrow } from '../../../../core/hooks/step-calls.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { LargeState } from '../../base/pipeline-status.ts';
 import type { PluginSource } from '../../base/plugins/plugin-code.ts';
@@ -46,6 +47,8 @@ export interface StepsOrigin {
   readonly keepTopic: string | undefined;
   /** For the events that have no id. */
   readonly idPrefix: string;
+  /** The modules of the hook `attemptContext`, if it has a `mapAsync`. */
+  readonly contextModules: readonly string[];
 }
 
 /** What the steps may ask about the app. They cannot wait for a reply, so each batch and tick brings it along. */
@@ -118,7 +121,7 @@ export interface SentBatch {
   readonly inputs: readonly {
     readonly events: SentInput;
     readonly mayGiveUp: boolean;
-    readonly prepared: number | undefined;
+    readonly prepared: readonly number[] | undefined;
   }[];
   readonly msMax: number;
 }
@@ -171,7 +174,7 @@ export interface AheadCalls {
     options: { readonly nowMs: number; readonly isSuspect: boolean },
   ): Promise<{ readonly bytes: number; readonly hasFailed: boolean }>;
   /** @returns null if the attempt has succeeded. Its result stays on the thread */
-  invoke(call: number, attempt: number): Promise<Failure | null>;
+  invoke(call: number, attempt: number, contexts?: readonly unknown[]): Promise<RemoteThrow | null>;
   abort(call: number, attempt: number, reason: { readonly name: string; readonly message: string }): void;
 }
 

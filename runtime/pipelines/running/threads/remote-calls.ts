@@ -8,10 +8,17 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { suspectOf } from '../../../../core/events/operators/thread-suspects.ts';
-import type { CallingStep, Prepared, PrepareScope, StepCalls } from '../../../../core/hooks/step-calls.ts';
+import type { AttemptContext } from '../../../../core/hooks/attempts.ts';
+import {
+  type CallingStep,
+  type Prepared,
+  type PrepareScope,
+  RemoteCallError,
+  type StepCalls,
+} from '../../../../core/hooks/step-calls.ts';
 import { asError } from '../../../../core/kit/errors.ts';
 import type { SentCall } from './protocol.ts';
-import { errorOf, sendInput } from './sent-events.ts';
+import { sendInput } from './sent-events.ts';
 import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
@@ -31,13 +38,15 @@ interface OpenEvent {
 
 export class RemoteCalls implements StepCalls {
   readonly steps: readonly CallingStep[];
+  readonly remoteContexts: readonly AttemptContext[];
   readonly #sessions: () => Sessions;
   readonly #open = new Map<number, OpenEvent>();
   /** Those of them with a call that has not ended. */
   readonly #calling = new Set<OpenEvent>();
   #lastId = 0;
 
-  constructor(steps: readonly CallingStep[], sessions: () => Sessions) {
+  constructor(steps: readonly CallingStep[], contexts: readonly AttemptContext[], sessions: () => Sessions) {
+    this.remoteContexts = contexts;
     this.steps = steps;
     this.#sessions = sessions;
   }
@@ -82,7 +91,7 @@ export class RemoteCalls implements StepCalls {
         get value() {
           return JSON.parse(value);
         },
-        invoke: ({ signal }) => invoke(open.session, { call, attempt: ++attempts, signal }),
+        invoke: ({ signal }, contexts) => invoke(open.session, { call, attempt: ++attempts, signal, contexts }),
       });
     } catch (error) {
       open.error ??= error;
@@ -100,16 +109,20 @@ export class RemoteCalls implements StepCalls {
   }
 }
 
-async function invoke(
-  { link }: Session,
-  { call, attempt, signal }: { call: number; attempt: number; signal: AbortSignal },
-): Promise<number> {
+interface RemoteAttempt {
+  readonly call: number;
+  readonly attempt: number;
+  readonly signal: AbortSignal;
+  readonly contexts: readonly unknown[] | undefined;
+}
+
+async function invoke({ link }: Session, { call, attempt, signal, contexts }: RemoteAttempt): Promise<number> {
   const onAbort = (): void => {
     const { name, message } = asError(signal.reason);
     link.tell('abort', call, attempt, { name, message });
   };
   signal.addEventListener('abort', onAbort, { once: true });
-  const failure = await link.ask('invoke', call, attempt);
-  if (failure !== null) throw errorOf(failure);
+  const thrown = await link.ask('invoke', call, attempt, contexts);
+  if (thrown !== null) throw new RemoteCallError(thrown);
   return attempt;
 }

@@ -11,6 +11,7 @@ import { type ChainLink, OperatorError } from '../../../../core/hooks/operator-c
 import { timesIn } from '../../event-path/commit/emissions.ts';
 import type { PlacedResult } from '../../event-path/operators/bad-results.ts';
 import type { BatchOutput } from '../../event-path/operators/batch-output.ts';
+import { plainThrowOf, throwIn } from '../../event-path/operators/step-reports.ts';
 import { errorOf, receiveEvents, type SentEvents, sendEvents } from './sent-events.ts';
 
 export interface SentOutput
@@ -45,7 +46,13 @@ export function sendOutput(output: BatchOutput, encoded: KeptChanges | undefined
       emitted.length === 0 ? undefined : new Float64Array(timesIn(events.filter(({ offset }) => offset >= 0))),
     emitted: sendEvents(emitted),
     badResults: sendEvents(
-      badResults.map(({ error, ...result }): SentResult => ({ ...result, failure: failureOf(error.cause) })),
+      badResults.map(
+        ({ error, ...result }): SentResult => ({
+          ...result,
+          failure: failureOf(error.cause),
+          thrown: plainThrowOf(throwIn(error)),
+        }),
+      ),
     ),
     kept: kept && sendKept(kept, encoded ?? new Map()),
   };

@@ -6,6 +6,7 @@ import { completing, type Remark } from '../../../../core/events/notices/remarks
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import type { Operator, OperatorOutput } from '../../../../core/hooks/operator.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
@@ -42,6 +43,7 @@ interface Services {
   readonly topics: Topics;
   readonly notices: NoticeBoard;
   readonly keepTopics: KeepTopics;
+  readonly hooks: HookTable;
 }
 
 /** @throws PluginError if no thread may import its file */
@@ -83,7 +85,9 @@ class DefinitionThreads implements StepThreads {
   }
 
   standIn(operator: Operator): Operator {
-    this.#calls = operator.calls && new RemoteCalls(operator.calls.steps, () => this.#sessions);
+    this.#calls =
+      operator.calls &&
+      new RemoteCalls(operator.calls.steps, this.#services.hooks.attemptContexts(), () => this.#sessions);
     return { ...readingSummaries(operator), calls: this.#calls };
   }
 
@@ -129,6 +133,7 @@ class DefinitionThreads implements StepThreads {
       changesMax,
       keepTopic: this.#keepTopic,
       idPrefix: this.#services.topics.newId(),
+      contextModules: this.#calls?.remoteContexts.map(({ module }) => module) ?? [],
     };
   }
 

@@ -11,6 +11,7 @@ import { suspectOf } from '../../../../core/events/operators/thread-suspects.ts'
 import { countIn, EventRange, firstIn } from '../../../../core/events/records/event-range.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
 import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+import type { Prepared } from '../../../../core/hooks/step-calls.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { type BatchOutput, emptyOutput, sizeOf } from '../../event-path/operators/batch-output.ts';
@@ -162,7 +163,8 @@ export class ThreadSite implements StepSite {
   /** Whether the results of their calls are on the thread of the table. If not, the calls begin again. */
   #hasPrepared({ session, partition }: RemoteState, inputs: readonly BatchInput[]): boolean {
     const { calls } = this.#parts;
-    if (calls === null || inputs.every(({ prepared }) => (prepared as RemotePrepared).session === session)) return true;
+    const isHere = (one: Prepared): boolean => (one as RemotePrepared).session === session;
+    if (calls === null || inputs.every(({ prepared }) => prepared?.every(isHere))) return true;
     calls.onLost([partition]);
     return false;
   }
@@ -228,7 +230,7 @@ export class ThreadSite implements StepSite {
 }
 
 function sentInputOf({ events, mayGiveUp, prepared }: BatchInput) {
-  return { events: sendInput(events), mayGiveUp, prepared: (prepared as RemotePrepared | undefined)?.id };
+  return { events: sendInput(events), mayGiveUp, prepared: prepared?.map((one) => (one as RemotePrepared).id) };
 }
 
 /** Only an event that has failed is decoded here, for its dead letter. */

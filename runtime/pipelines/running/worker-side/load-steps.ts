@@ -8,6 +8,7 @@ import { type ChainLink, OperatorChain } from '../../../../core/hooks/operator-c
 import type { StepRecipe } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { copyingKept } from '../../../compat/pipelines/kept-copies.ts';
+import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { logPluginErrors } from '../../../events/shared/pipeline-log.ts';
 import { SYSTEM_SEAMS, systemClock } from '../../../events/shared/seams.ts';
 import { checkRelease } from '../../base/handler/release.ts';
@@ -38,7 +39,7 @@ export async function loadSteps(place: Place): Promise<LoadedSteps> {
   const link = { name: STEPS_OPERATOR, plugin: place.origin.plugin, operator, isStateless: recipe.stateless === true };
   const parts = partsOf(link, place, surroundings);
   const tables = new OwnTables(link, place.origin, parts.seams);
-  const calls = new OwnCalls(operator.calls, place);
+  const calls = new OwnCalls(operator.calls, place, await loadCallContexts(place.origin.contextModules, place.log));
   return {
     tables,
     calls,

@@ -7,9 +7,12 @@
 
 import { AsyncLocalStorage, createHook } from 'node:async_hooks';
 import { suspectOf } from '../../../../core/events/operators/thread-suspects.ts';
-import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
-import type { Prepared, StepCalls, ValueCall } from '../../../../core/hooks/step-calls.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
+import { plainErrorOf } from '../../../../core/events/results/task-changes.ts';
+import type { Prepared, RemoteThrow, StepCalls, ValueCall } from '../../../../core/hooks/step-calls.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import type { EnterContexts } from '../../../events/shared/attempt.ts';
+import { inEmptyContext } from '../../../kit/empty-context.ts';
 import type { Running } from '../threads/activity.ts';
 import type { AheadCalls } from '../threads/protocol.ts';
 import { receiveInput, type SentInput } from '../threads/sent-events.ts';
@@ -28,13 +31,15 @@ export class OwnCalls implements AheadCalls {
   readonly prepared = new Map<number, Prepared>();
   readonly #steps: StepCalls | undefined;
   readonly #place: Place;
+  readonly #enterContexts: EnterContexts;
   readonly #calls = new Map<number, OpenCall>();
   readonly #suspects = new Set<Running>();
   readonly #current = new AsyncLocalStorage<Running>();
   readonly #hook = createHook({ before: () => this.#enter(), after: () => this.#leave() });
   #lastId = 0;
 
-  constructor(steps: StepCalls | undefined, place: Place) {
+  constructor(steps: StepCalls | undefined, place: Place, enter: EnterContexts | null) {
+    this.#enterContexts = enter ?? ((_, call) => call());
     this.#steps = steps;
     this.#place = place;
     place.link.gathers = steps !== undefined;
@@ -62,16 +67,17 @@ export class OwnCalls implements AheadCalls {
     return { bytes: prepared.bytes, hasFailed: prepared.failure !== undefined };
   }
 
-  async invoke(call: number, attempt: number): Promise<Failure | null> {
+  async invoke(call: number, attempt: number, contexts: readonly unknown[] = []): Promise<RemoteThrow | null> {
     try {
       const { request, running, attempts } = this.#calls.get(call) as OpenCall;
       const abort = new AbortController();
       attempts.set(attempt, { abort });
-      attempts.set(attempt, { abort, result: await this.#as(running, () => request.invoke(abort)) });
+      const invoke = () => this.#enterContexts(contexts, () => request.invoke(abort));
+      attempts.set(attempt, { abort, result: await inEmptyContext(() => this.#as(running, invoke)) });
       return null;
     } catch (error) {
       this.#calls.get(call)?.attempts.delete(attempt);
-      return failureOf(error);
+      return { failure: failureOf(error), plain: plainErrorOf(error) };
     }
   }
 

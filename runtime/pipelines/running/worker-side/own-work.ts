@@ -12,15 +12,20 @@ import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import { tableMemory } from '../../base/state/table-memory.ts';
 import { hasThrown } from '../../event-path/operators/applier.ts';
 import { type BatchOutput, emptyOutput, encodeKept } from '../../event-path/operators/batch-output.ts';
+import type { FailedEvent } from '../../event-path/operators/batch-run.ts';
 import { failureIn } from '../../event-path/operators/failed-events.ts';
 import { unlessFailed } from '../../event-path/operators/held-clocks.ts';
 import type { StepParts } from '../../event-path/operators/step-parts.ts';
+import { plainThrowOf } from '../../event-path/operators/step-reports.ts';
 import { LocalSite, type Tick } from '../../event-path/operators/step-site.ts';
 import type { BatchDone, SentBatch, TickDone, Work, WorkCalls, WorkDone } from '../threads/protocol.ts';
 import { receiveInput } from '../threads/sent-events.ts';
 import { sendChanges, sendOutput } from '../threads/sent-output.ts';
 import { type OwnTables, tableOf } from './own-tables.ts';
 import type { Place, Surroundings } from './surroundings.ts';
+
+/** For an event that has ended this thread twice. Its batch fails it before any step. */
+const NOTHING_PREPARED: Prepared = { bytes: 0 };
 
 interface WorkOptions {
   readonly parts: StepParts;
@@ -49,13 +54,13 @@ export class OwnWork implements WorkCalls {
       const inputs = sent.map((one) => ({
         ...one,
         events: receiveInput(one.events),
-        prepared: prepared.get(one.prepared ?? 0),
+        prepared: one.prepared?.map((id) => prepared.get(id) ?? NOTHING_PREPARED),
       }));
       const states = new Map([[state.partition, state]]);
       const result = await this.#site.batch({ inputs, states, msMax, isVoid: () => signal.aborted });
       if (result === null) throw signal.reason;
       const { done, failed, discarded, output } = result;
-      return [{ done, discarded, failed: failed.map(({ delivery: _, ...one }) => one) }, output];
+      return [{ done, discarded, failed: failed.map(sentFailureOf) }, output];
     });
   }
 
@@ -143,4 +148,8 @@ export class OwnWork implements WorkCalls {
     };
     return encodeKept(output, check, parts);
   }
+}
+
+function sentFailureOf({ delivery: _, thrown, ...failed }: FailedEvent): BatchDone['failed'][number] {
+  return thrown === undefined ? failed : { ...failed, thrown: plainThrowOf(thrown) };
 }
