@@ -565,12 +565,14 @@ export function backupFamilies(status: BackupStatus): Generator<Family, void, un
 
 type Lags = NonNullable<RuntimeReport['brokerLags']>;
 
-/** A merge has no consumer group, but lags behind its inputs like one. */
+/** A merge lags behind its inputs like a group. A definition stores no merged topic, so what its steps have taken counts here too. */
 function lagsOutsideLog({ brokerLags = [], pipelines }: RuntimeReport): Lags {
-  const merges = pipelines.flatMap(({ signs }) => signs?.merge ?? []);
-  const ofMerges = merges.flatMap(({ group, inputs }) =>
-    inputs.map(({ topic, waiting }) => ({ group, topic, lag: waiting })),
-  );
+  const ofMerges = pipelines.flatMap(({ signs: { merge, withSteps = [] } = {} }) => {
+    const takenFrom = (topic: string): number => withSteps.find((one) => one.topic === topic)?.count ?? 0;
+    return (
+      merge?.inputs.map(({ topic, waiting }) => ({ group: merge.group, topic, lag: waiting + takenFrom(topic) })) ?? []
+    );
+  });
   return [...brokerLags, ...ofMerges];
 }
 

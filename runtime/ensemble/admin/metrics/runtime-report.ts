@@ -54,7 +54,10 @@ export interface RuntimeReport {
       Record<'running' | 'waiting' | 'failed', number> & Partial<Record<'calls' | 'callsMs', number>>
     >;
     readonly work: Readonly<Record<'delayed' | 'running' | 'failed', number>> & WaitingWork;
-    readonly signs?: { readonly merge?: MergeReport | undefined };
+    readonly signs?: {
+      readonly merge?: MergeReport | undefined;
+      readonly withSteps?: readonly { readonly topic: string; readonly count: number }[] | undefined;
+    };
     readonly heldKeys?: number;
     readonly storeBytes: number;
     readonly oldestMs: number | null;

@@ -85,6 +85,13 @@ class Inputs {
     return this.reader?.reading?.ledger.unsettled ?? (await this.end());
   }
 
+  /** By input: how many events the merge has handed over, and the steps have not settled. */
+  unsettled(): readonly { readonly topic: string; readonly count: number }[] {
+    const ledger = this.reader?.reading?.ledger;
+    const counts = ledger?.openByTopic();
+    return (ledger?.read.merged ?? []).map(({ topic, topicId }) => ({ topic, count: counts?.get(topicId) ?? 0 }));
+  }
+
   /** Continues at this place in each input, with the state as it is. */
   async seek(to: TopicPlace): Promise<void> {
     const { topics, seams, closing: signal } = this.#services;

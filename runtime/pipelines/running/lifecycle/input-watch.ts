@@ -9,6 +9,7 @@ import { type PartitionProgress, UnmergedMarks } from '../../../../core/events/p
 import { sumWork } from '../../../../core/events/scheduling/work.ts';
 import type { PipelineStatus } from '../../base/pipeline-status.ts';
 import type { MergeRun } from '../feeders/merge-run.ts';
+import { InputsTopic } from '../inputs/inputs-topic.ts';
 import type { PipelineServices } from './make-pipeline.ts';
 import type { Pipeline } from './pipeline.ts';
 
@@ -60,7 +61,8 @@ export class InputWatch {
     // A drain leaves the inputs alone, and a script may wait until it has left no work.
     const isLeft = status.state === 'draining' || status.state === 'drained';
     const mergeSign = { ...unmerged, group, otherWork: status.work };
-    return { ...status, work: isLeft ? status.work : work, signs: { ...signs, merge: mergeSign } };
+    const ofSteps = pipeline.topic instanceof InputsTopic && { withSteps: pipeline.topic.inputs.unsettled() };
+    return { ...status, work: isLeft ? status.work : work, signs: { ...signs, merge: mergeSign, ...ofSteps } };
   }
 
   /** Makes the next status current. Never rejects. */
