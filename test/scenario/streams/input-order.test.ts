@@ -97,6 +97,48 @@ t('each value gets the row of its time, in whatever order the keys of the table 
   ]);
 });
 
+const ROWS = 6000;
+const LOADS: Readonly<Record<string, (rows: readonly EventInit[]) => readonly EventInit[]>> = {
+  'in the order of its times': (rows) => rows,
+  'whose first row comes last': (rows) => [...rows.slice(1), ...rows.slice(0, 1)],
+  'that is loaded key by key': (rows) =>
+    rows.toSorted((a, b) => String(a.partitionkey).localeCompare(String(b.partitionkey))),
+};
+
+for (const [load, arrange] of Object.entries(LOADS))
+  t(`a table's long backlog ${load} gives each value its row, and fills no more state than it must`, async () => {
+    // The event at the end of a full batch runs twice.
+    const [stored, found] = [new Set<unknown>(), new Map<number, number | null>()];
+    let storedAtFirst = 0;
+    const sales = definePipeline('sales', (from) =>
+      from(numbers)
+        .lookup(
+          from(prices).tap((price) => stored.add(price)),
+          { historyMs: 60_000 },
+        )
+        .tap(({ left, right }) => {
+          storedAtFirst ||= stored.size;
+          found.set(left, right);
+        })
+        .to('out'),
+    );
+    await startPaused([sales], ['sales'], { topics: { prices: { partitions: 1 } } });
+    const rows = arrange(Array.from({ length: ROWS }, (_, second) => at(second, `k${second % 3}`, second)));
+    for (let first = 0; first < ROWS; first += 1000) await app.publish('prices', rows.slice(first, first + 1000));
+    const seconds = Array.from({ length: 50 }, (_, index) => 100 * index);
+    await app.publish(
+      numbers,
+      seconds.map((second) => at(second + 0.5, `k${second % 3}`, second)),
+    );
+    await resume('sales');
+    assert.equal(
+      [...found],
+      seconds.map((second) => [second, second]),
+    );
+    assert.is(stored.size, ROWS);
+    if (load === 'in the order of its times') assert.ok(storedAtFirst < 300, `${storedAtFirst} rows came first`);
+  });
+
 t('a row that is read ahead expires at its own time', async () => {
   assert.equal(await pricesFound(salesOf((from) => from(prices), { ttlMs: 50_000 })), [
     [7, 8],
