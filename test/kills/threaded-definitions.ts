@@ -22,8 +22,9 @@ const { seed, threads, broken, fuses, ends } = unchecked<Shared>(getEnvironmentD
 const { definitions } = planOf(seed);
 
 export const settings = definitions.map(
-  ({ unitMs }, at): Setting => ({
+  ({ unitMs, size }, at): Setting => ({
     unitMs,
+    size,
     get isBroken() {
       return Atomics.load(broken, at) === 1;
     },

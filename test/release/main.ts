@@ -25,7 +25,7 @@ import { PROGRAMS, type ProgramName } from './behaviour/programs.ts';
 import { EXCEPTIONS, subjectOf } from './exceptions.ts';
 import { chooseOldTests } from './old-test-choice.ts';
 import { OLD_TESTS, TOO_SLOW, WITH_ANY_RELEASE } from './old-tests.ts';
-import { checkOracle } from './oracle/check.ts';
+import { checkOracle, USUAL_SEEDS } from './oracle/check.ts';
 import { checkLiveProgram } from './promptness/check.ts';
 import { LiveComparison } from './promptness/comparison.ts';
 import { LIVE_NAMES, LIVE_PROGRAMS, type LiveName } from './promptness/programs.ts';
@@ -40,6 +40,7 @@ interface Options {
   readonly jobs?: string;
   readonly all?: true;
   readonly seeds?: number;
+  readonly from?: number;
   readonly seed?: number;
 }
 
@@ -65,6 +66,7 @@ const command = new Command('node dist/test/release/main.js')
   .option('--jobs <count>', 'how many test processes run at once')
   .option('--all', "compare with every release, and run all of their test files that differ from today's")
   .option('--seeds <count>', 'how many seeds of each program to compare', wholeNumber)
+  .option('--from <number>', 'the first of those seeds (default: 1)', wholeNumber)
   .option('--seed <number>', 'compare only this seed, and print all its differences', wholeNumber)
   .parse();
 const options = command.opts<Options>();
@@ -77,6 +79,11 @@ const sum = { passed: 0, failed: 0, skipped: 0 };
 function wholeNumber(text: string): number {
   if (!/^[1-9]\d{0,5}$/.test(text)) throw new InvalidArgumentError('Expected a whole number from 1 to 999999.');
   return Number(text);
+}
+
+function seedsOf(usualCount: number): readonly number[] {
+  const { seed, seeds: length = usualCount, from = 1 } = options;
+  return seed === undefined ? Array.from({ length }, (_, at) => from + at) : [seed];
 }
 
 function checkArguments(): void {
@@ -131,15 +138,14 @@ async function compareBehaviour(pair: Pair): Promise<void> {
 }
 
 async function compareProgram(comparison: Comparison, program: ProgramName, { version, repeat }: Pair): Promise<void> {
-  const length = options.seeds ?? PROGRAMS[program].seeds;
-  const seeds = options.seed === undefined ? Array.from({ length }, (_, at) => at + 1) : [options.seed];
+  const seeds = seedsOf(PROGRAMS[program].seeds);
   const corrections = exceptionsOf(version)
     .filter((one) => 'program' in one)
     .filter((one) => one.program === program);
   const linesBefore = comparison.lineCount;
   const { problems, used } = await checkProgram(comparison, { program, seeds }, corrections);
   // Other builds, releases and seeds may not need a correction.
-  const isUsual = (options.release ?? options.change ?? options.seeds ?? options.seed) === undefined;
+  const isUsual = (options.release ?? options.change ?? options.seeds ?? options.from ?? options.seed) === undefined;
   const unused = corrections.filter((one) => isUsual && EXCEPTIONS[version].includes(one) && !used.includes(one));
   const shown = [
     ...problems.slice(0, options.seed === undefined ? SHOWN_PROBLEMS : undefined),
@@ -244,7 +250,7 @@ async function compare(pair: Pair, compared: readonly string[]): Promise<void> {
   // Our own tests often wait for their processes, and the load does not affect the comparison.
   await Promise.all([compareBehaviour(pair).then(() => comparePromptness(pair)), runOwnTests(pair)]);
   if (isWanted('oracle') && versionsFrom('0.1.2').includes(pair.version))
-    sum[(await checkOracle(pair, options)) ? 'passed' : 'failed'] += 1;
+    sum[(await checkOracle(pair, seedsOf(USUAL_SEEDS))) ? 'passed' : 'failed'] += 1;
 }
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));

@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { makeOnce } from './made-once.ts';
 import { buildPackage, buildPlainModules } from './old-builds.ts';
@@ -82,6 +82,11 @@ export function isAvailable(release: string): boolean {
 /** The folder of a built release, with its tests. A commit is built once, into dist/releases. Do not write there. */
 export async function builtRelease(release = LAST_RELEASE): Promise<string> {
   return isCheckout(release) ? resolve(release) : await builtOnce(release, '', buildPackage);
+}
+
+/** Unlike a checkout, such a folder never changes. */
+export function isBuiltCommit(root: string): boolean {
+  return dirname(root) === BUILDS;
 }
 
 /** The folder of `UNNUMBERED`, which only runs: it has no types, tests or web page. */

@@ -1,13 +1,15 @@
 /** The check `oracle` of ../main.ts: plays the seeds, and prints the verdict. */
 
+import { isBuiltCommit } from '../../support/releases.ts';
 import { Oracle } from './oracle.ts';
+import { recordingsOf } from './recordings.ts';
 
 /** What CI plays. */
-const USUAL_SEEDS = 4;
+export const USUAL_SEEDS = 4;
 /** Further failures get only their command. */
 const DESCRIBED_FAILURES = 3;
 const PROGRESS_SEEDS = 20;
-/** A seed waits for its apps for half of its time, so a long run plays two at once. */
+/** A seed waits for its apps for half of its time, so two play at once. */
 const AT_ONCE = 2;
 
 interface Builds {
@@ -17,18 +19,12 @@ interface Builds {
   readonly repeat: string;
 }
 
-interface Seeds {
-  readonly seeds?: number;
-  readonly seed?: number;
-}
-
 /** @returns whether all seeds have passed */
-export async function checkOracle(
-  builds: Builds,
-  { seeds: length = USUAL_SEEDS, seed: only }: Seeds,
-): Promise<boolean> {
-  const seeds = only === undefined ? Array.from({ length }, (_, at) => at + 1) : [only];
-  const oracles = Array.from({ length: seeds.length > USUAL_SEEDS ? AT_ONCE : 1 }, () => new Oracle(builds));
+export async function checkOracle(builds: Builds, seeds: readonly number[]): Promise<boolean> {
+  const { length } = seeds;
+  // One seed is played to look into a failure, which may be a chance result of the release.
+  const recordings = length > 1 && isBuiltCommit(builds.release) ? recordingsOf(builds.release) : null;
+  const oracles = Array.from({ length: AT_ONCE }, () => new Oracle(builds, recordings));
   const unplayed = seeds.values();
   let [played, failed] = [0, 0];
   const play = async (oracle: Oracle): Promise<void> => {

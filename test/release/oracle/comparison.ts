@@ -30,7 +30,8 @@ export interface Seen {
 
 /** One for each subject that differs, the earliest first. */
 export function differencesIn(plan: Plan, seen: Seen, intended: readonly Intended[]): Difference[] {
-  const [release, change] = [linesOf(plan, seen.release, intended), linesOf(plan, seen.change, intended)];
+  const release = linesOf(plan, seen.release, intended);
+  const change = linesOf(plan, withoutSavedCalls(seen), intended);
   const differences = [...new Set([...release.keys(), ...change.keys()])].flatMap((name) => {
     const [old, now] = [release.get(name) ?? [], change.get(name) ?? []];
     const differs = (at: number) => old[at]?.move !== now[at]?.move || old[at]?.text !== now[at]?.text;
@@ -48,6 +49,19 @@ export function differencesIn(plan: Plan, seen: Seen, intended: readonly Intende
     };
   });
   return differences.sort((a, b) => a.move - b.move);
+}
+
+/** The change may call a function less often than the release, unless it is that of `tap`, which runs for its effect. */
+function withoutSavedCalls({ release, change }: Seen): readonly Observation[] {
+  const counts = release.filter(({ kind }) => kind === 'call count');
+  return change.map((one) => {
+    if (one.kind !== 'call count') return one;
+    const old = counts.find(({ definition, move }) => definition === one.definition && move === one.move)?.fields ?? {};
+    const saved = Object.entries(old).filter(
+      ([name, count]) => !name.startsWith('look ') && Number(one.fields[name] ?? 0) < Number(count),
+    );
+    return { ...one, fields: { ...one.fields, ...Object.fromEntries(saved) } };
+  });
 }
 
 /** By definition and subject. */
@@ -87,8 +101,8 @@ export function describe(plan: Plan, { definition, subject, both, release, chang
   ];
 }
 
-export function describeDefinition({ changesBuild }: Plan, definition: Definition): string[] {
-  const { name, steps, inputs, settings, moves, backlog } = definition;
+export function describeDefinition({ changesBuild, isKilled }: Plan, definition: Definition): string[] {
+  const { name, steps, inputs, settings, moves, backlog, threads, size } = definition;
   const [first = [], second = []] = moves.map((half, at) =>
     half.map((move, own) => `${at * MOVES[0] + own + 1} ${textOf(move)}`),
   );
@@ -98,13 +112,13 @@ export function describeDefinition({ changesBuild }: Plan, definition: Definitio
     ...codeOf(steps).map((line) => `  ${line}`),
     '});',
     `partitions: ${inputs.map(({ topic, partitions }) => `${partitions} in ${topic}`).join(', ')}`,
-    `settings: ${JSON.stringify(settings)}`,
-    `moves: ${[...first, `${changesBuild ? 'change of the build' : 'restart'}${left}`, ...second].join('; ')}`,
+    `settings: ${JSON.stringify(settings)}; threads: ${threads.join(', then ')}; size of a large round: ${size}`,
+    `moves: ${[...first, `${isKilled ? 'kill and ' : ''}${changesBuild ? 'change of the build' : 'restart'}${left}`, ...second].join('; ')}`,
   ];
 }
 
 function textOf(move: Move): string {
-  if (move.type === 'setState') return `setState ${move.key} ${JSON.stringify(move.state)}`;
+  if (move.type === 'setState') return `setState ${move.table} ${move.key} ${JSON.stringify(move.state)}`;
   if (move.type === 'advanceTime') return `advanceTime ${new Date(move.timeMs).toISOString()}`;
   return move.type === 'redrive' && move.isRepaired ? 'redrive while no function fails' : move.type;
 }

@@ -1,10 +1,11 @@
 /**
  * The user's functions in random definitions. Each takes any value, so any step can follow any other.
  *
- * Most go by a digest of the whole value, so a small difference early in a chain changes all that follows. None counts its calls,
- * because an engine may call a function again.
+ * Most go by a digest of the whole value, so a small difference early in a chain changes all that follows. No result depends on the
+ * number of calls, because an engine may call a function again.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StandardSchema, Timer } from 'threadkeeper/plugin';
 import type { ProcessResult, ValueContext } from 'threadkeeper/streams';
 import { isRecord } from '../../../core/events/envelope/envelope.ts';
@@ -15,9 +16,11 @@ import { unchecked } from '../../support/unchecked.ts';
 export interface Setting {
   /** The usual distance between two events. */
   readonly unitMs: number;
+  /** With more events, failures are rarer by this factor. */
+  readonly size: number;
   /** While it is false, no function fails. Change it only while the definition has no work. */
   isBroken: boolean;
-  onCall?(): void;
+  onCall?(step: number, name: FunctionName): void;
 }
 
 export interface Total {
@@ -68,13 +71,19 @@ function timersFor(choice: number, time: number, unitMs: number): ProcessResult<
   ][choice % 5];
 }
 
-export function functionsFor({ unitMs }: Setting) {
+export function functionsFor({ unitMs }: Pick<Setting, 'unitMs'>) {
   return {
     timeAsNumber: ownTime,
     timeAsDate: (value: unknown, context: ValueContext) => new Date(ownTime(value, context)),
     timeAsString: (value: unknown, context: ValueContext) => new Date(ownTime(value, context)).toISOString(),
     most: (value: unknown) => digest(value) % 4 !== 0,
     same: (value: unknown) => value,
+    look: () => undefined,
+    /** Later calls often end first. */
+    async fetch(value: unknown, { key, time }: ValueContext) {
+      for (let turns = digest(value) % 4; turns > 0; turns -= 1) await nextTurn();
+      return digest(value) % 9 === 0 ? null : { of: value, context: [key, time] };
+    },
     digest,
     sometimesNull: (value: unknown) => (digest(value) % 4 === 0 ? null : value),
     withContext: (value: unknown, { key, time, event: { id, type, source, subject } }: ValueContext) => ({
@@ -88,11 +97,13 @@ export function functionsFor({ unitMs }: Setting) {
     },
     group: (value: unknown) => ['ada', 'bob', 7][digest(value) % 3],
     groupOrNone: (value: unknown) => ['ada', 'bob', 'cy', ''][digest(value) % 4],
+    groupOrNull: (value: unknown) => ['ada', 'bob', 7, 'nobody', null, undefined][digest(value) % 6],
     subkey: (value: unknown, { key }: ValueContext) => `${key}/${digest(value) % 2}`,
     few: (value: unknown) => digest(value) % 4,
     fewOrNone: (value: unknown) => [undefined, null, false, '', 'x', { a: 1 }, 0][digest(value) % 7],
     amount: (value: unknown) => (digest(value) % 40) / 4 - 2,
     amountOrNone: (value: unknown) => [undefined, null, digest(value), digest(value)][digest(value) % 4],
+    weight: (value: unknown) => [null, 0, 0.1, 1, 2.5, 7][digest(value) % 6],
     zone: (_: unknown, { key }: ValueContext) => ['Asia/Kolkata', 'Europe/Berlin'][digest(key) % 2],
     addInPlace,
     addNumber: (total: number, value: unknown, { time }: ValueContext) => (total * 3 + digest([value, time])) % 10_007,
@@ -122,6 +133,7 @@ export function functionsFor({ unitMs }: Setting) {
 }
 
 export type FunctionName = keyof ReturnType<typeof functionsFor>;
+export const FUNCTION_NAMES = Object.keys(functionsFor({ unitMs: 1 })) as readonly FunctionName[];
 
 /** Each replaces the result of a call. */
 export const FAILURES = {
@@ -141,18 +153,18 @@ export interface FunctionUse {
   readonly function: FunctionName;
   /** It also changes its value in place. */
   readonly touches?: true;
-  /** For about one value in eight, after it has done its work. */
+  /** For about one value in eight, or fewer among many events, after it has done its work. */
   readonly fails?: keyof typeof FAILURES;
 }
 
-export function functionOf({ function: name, touches, fails }: FunctionUse, setting: Setting): unknown {
+export function functionOf({ function: name, touches, fails }: FunctionUse, step: number, setting: Setting): unknown {
   const call = unchecked<(...args: unknown[]) => unknown>(functionsFor(setting)[name]);
   const valueAt = /^(add|merge)/.test(name) ? 1 : 0;
   return (...args: unknown[]) => {
-    const isBad = digest([name, args[valueAt]]) % 8 === 0;
+    const isBad = digest([name, args[valueAt]]) % (8 * Math.ceil(setting.size / 4)) === 0;
     if (touches) touch(args[valueAt]);
     const result = call(...args);
-    setting.onCall?.();
+    setting.onCall?.(step, name);
     return fails !== undefined && isBad && setting.isBroken ? FAILURES[fails]() : result;
   };
 }
@@ -168,8 +180,10 @@ export function schemasFor(setting: Setting) {
       if (propertiesOf(value).isInvalid === true) return null;
       return { value: isRecord(value) ? { ...value, isChecked: true } : value };
     }),
-    output: schemaOf((value) => (setting.isBroken && digest(value) % 19 === 0 ? null : { value })),
-    state: schemaOf((value) => (setting.isBroken && propertiesOf(value).count === 4 ? null : { value })),
+    output: schemaOf((value) => (setting.isBroken && digest(value) % (19 * setting.size) === 0 ? null : { value })),
+    state: schemaOf((value) =>
+      setting.isBroken && setting.size === 1 && propertiesOf(value).count === 4 ? null : { value },
+    ),
   };
 }
 

@@ -1,9 +1,10 @@
-/** Reads an app's outputs, kept values and dead letters, as a user does. */
+/** Reads an app's outputs, kept values, dead letters and counts, as a user does. */
 
-import type { App } from 'threadkeeper';
+import type { App, PipelineStatus } from 'threadkeeper';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { Definition } from './plan.ts';
-import { OUTPUTS } from './random-steps.ts';
+import { OUTPUTS } from './random-ends.ts';
+import { KEYS } from './random-events.ts';
 
 /** Together they reach every partition of `OUTPUTS`. */
 const MARK_KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
@@ -11,7 +12,15 @@ const MARK = 'end of move';
 
 export interface Observation {
   readonly definition: string;
-  readonly kind: 'output' | 'discard' | 'kept value' | 'dead letter' | 'count';
+  readonly kind:
+    | 'output'
+    | 'discard'
+    | 'kept value'
+    | 'past window'
+    | 'dead letter'
+    | 'count'
+    | 'step count'
+    | 'call count';
   /** Such as a key in a topic. */
   readonly subject: string;
   /** After which move it was there, from 1. */
@@ -22,13 +31,42 @@ export interface Observation {
   readonly isUnordered?: boolean;
 }
 
-export async function readStates(app: App, { name, keeps }: Definition, move: number): Promise<Observation[]> {
+export async function readStates(app: App, { name, tables }: Definition, move: number): Promise<Observation[]> {
   const seen: Observation[] = [];
-  for await (const { key, state } of keeps ? app.states(name) : []) {
-    const fields = { states: state, stateOf: await app.stateOf(name, key) };
-    seen.push({ definition: name, kind: 'kept value', subject: `of ${key}`, move, fields });
+  for (const { name: table, hasHistory } of tables) {
+    const about = (key: string) => ({ definition: name, subject: `of ${key} in ${table}`, move });
+    // A history may outlast its key's latest value.
+    const keys = new Set(KEYS);
+    for await (const { key, state } of app.states(table)) {
+      keys.add(key);
+      seen.push({
+        ...about(key),
+        kind: 'kept value',
+        fields: { states: state, stateOf: await app.stateOf(table, key) },
+      });
+    }
+    for (const key of hasHistory ? keys : [])
+      for (const result of await app.historyOf(table, key))
+        seen.push({ ...about(key), kind: 'past window', fields: { result } });
   }
   return seen;
+}
+
+/** What `status` has counted between these two, for the definition and for each step. */
+export function readCounts({ name }: Definition, move: number, ...both: (readonly PipelineStatus[])[]): Observation[] {
+  const [before = {}, after = {}] = both.map((statuses) => countsIn(statuses.find((one) => one.name === name)));
+  return Object.entries(after).map(([subject, counts]) => {
+    const added = Object.entries(counts).map(([what, count = 0]) => [what, count - (before[subject]?.[what] ?? 0)]);
+    const fields = Object.fromEntries(added.filter(([, count]) => count !== 0));
+    return { definition: name, kind: subject === 'in status' ? 'count' : 'step count', subject, move, fields };
+  });
+}
+
+function countsIn(status: Partial<PipelineStatus> = {}): Record<string, Record<string, number | undefined>> {
+  const { discarded, skipped, expired, deadLetters, retried, withoutRow, steps = [] } = status;
+  const ofSteps = steps.map((step) => [`of ${step.name}`, { in: step.in, out: step.out, ...step.discarded }]);
+  const whole = { ...discarded, skipped, expired, deadLetters, retried, withoutRow };
+  return { 'in status': whole, ...Object.fromEntries(ofSteps) };
 }
 
 /** Of a message, it takes the step and the user's own words, which the functions put in `<<` and `>>`. */

@@ -1,43 +1,49 @@
-/** Plays seeds on the release and on the change, each in a process that lasts, and says how they differ. */
+/** Plays seeds on the release and on the change, and says how they differ. */
 
-import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
-import { cpSync, mkdirSync } from 'node:fs';
+import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { makeOnce } from '../../support/made-once.ts';
+import { type Version, versionOf } from '../../support/releases.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { describe, describeDefinition, differencesIn, type Seen } from './comparison.ts';
-import { INTENDED } from './intended.ts';
+import { intendedFrom } from './intended.ts';
 import type { Observation } from './observations.ts';
 import { type Plan, planOf } from './plan.ts';
-import type { Order } from './player.ts';
+import { PlayerProcess } from './player-process.ts';
 
-/** For a seed that hangs. A half usually takes a second or two. */
-const HALF_MAX_MS = 300_000;
-const LOG_CHARS = 2000;
-/** Little code gets hot here, so the optimizer and the collector's threads cost more than they save. */
-const PLAYER_FLAGS = ['--no-opt', '--single-threaded-gc'];
+/** What the release has seen in each half. */
+type Halves = readonly [readonly Observation[], readonly Observation[]];
+
+const [SEEN, DATA] = ['seen.json', 'data'];
 
 export class Oracle {
   /** How many observations of each kind the release has had. */
   readonly counts = new Map<Observation['kind'], number>();
-  readonly #release: Player;
-  readonly #change: Player;
+  readonly #release: PlayerProcess;
+  readonly #change: PlayerProcess;
+  readonly #version: Version;
+  readonly #recordings: string | null;
 
-  /** Both are folders of built packages. */
-  constructor({ release, change }: { readonly release: string; readonly change: string }) {
-    this.#release = new Player(release);
-    this.#change = new Player(change);
+  /**
+   * Both builds are folders of built packages.
+   * @param recordings  the folder in which the release's side of each seed lasts
+   */
+  constructor({ release, change }: { readonly release: string; readonly change: string }, recordings: string | null) {
+    this.#release = new PlayerProcess(release);
+    this.#change = new PlayerProcess(change);
+    this.#version = versionOf(release);
+    this.#recordings = recordings;
   }
 
   /** Make one call at a time. @returns the lines that describe the seed's failure, or none */
   async check(seed: number): Promise<string[]> {
-    const plan = planOf(seed);
+    const plan = planOf(seed, this.#version);
     const { path, remove } = makeTemporaryDirectory('oracle');
     process.once('exit', remove);
     try {
       const seen = await this.#play(plan, path);
       for (const { kind } of seen.release) this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
-      const [first] = differencesIn(plan, seen, INTENDED);
+      const [first] = differencesIn(plan, seen, intendedFrom(this.#version));
       return first === undefined ? [] : describe(plan, first);
     } catch (error) {
       return [...plan.definitions.flatMap((one) => describeDefinition(plan, one)), ...String(error).split('\n')];
@@ -51,56 +57,32 @@ export class Oracle {
     await Promise.all([this.#release.close(), this.#change.close()]);
   }
 
-  async #play({ seed, changesBuild }: Plan, path: string): Promise<Seen> {
-    const [old, now] = [join(path, 'release'), join(path, 'change')];
-    for (const folder of [old, now]) mkdirSync(folder);
-    const shared = changesBuild ? await this.#release.play({ seed, half: 0, folder: old }) : null;
-    if (shared !== null) cpSync(old, now, { recursive: true });
-    const seenBy = async (player: Player, folder: string) => [
-      ...(shared ?? (await player.play({ seed, half: 0, folder }))),
-      ...(await player.play({ seed, half: 1, folder })),
-    ];
-    const playing = [seenBy(this.#release, old), seenBy(this.#change, now)] as const;
-    await Promise.allSettled(playing);
-    const [release, change] = await Promise.all(playing);
-    return { release, change };
+  async #play(plan: Plan, path: string): Promise<Seen> {
+    const [recording, folder] = [join(this.#recordings ?? path, String(plan.seed)), join(path, 'change')];
+    await makeOnce(
+      recording,
+      () => existsSync(join(recording, SEEN)),
+      () => this.#record(plan, join(path, 'release'), recording),
+    );
+    const release: Halves = JSON.parse(readFileSync(join(recording, SEEN), 'utf8'));
+    if (plan.changesBuild) copyData(join(recording, DATA), folder);
+    else mkdirSync(folder);
+    const first = plan.changesBuild ? release[0] : await this.#change.play(plan, 0, folder);
+    return { release: release.flat(), change: [...first, ...(await this.#change.play(plan, 1, folder))] };
+  }
+
+  async #record(plan: Plan, folder: string, recording: string): Promise<void> {
+    rmSync(recording, { recursive: true, force: true });
+    for (const one of [folder, recording]) mkdirSync(one);
+    const first = await this.#release.play(plan, 0, folder);
+    if (plan.changesBuild) copyData(folder, join(recording, DATA));
+    const halves: Halves = [first, await this.#release.play(plan, 1, folder)];
+    writeFileSync(join(recording, 'partial'), JSON.stringify(halves));
+    renameSync(join(recording, 'partial'), join(recording, SEEN));
   }
 }
 
-class Player {
-  readonly #root: string;
-  #running: { readonly child: ChildProcess; readonly ended: Promise<unknown> } | undefined;
-  #log = '';
-
-  constructor(root: string) {
-    this.#root = root;
-  }
-
-  /** @throws if the app fails or hangs */
-  async play(order: Order): Promise<readonly Observation[]> {
-    this.#running ??= this.#start();
-    const { child, ended } = this.#running;
-    this.#log = '';
-    child.send(order);
-    const answered = once(child, 'message', { signal: AbortSignal.timeout(HALF_MAX_MS) });
-    const [answer] = await Promise.race([answered.catch(() => ['hangs']), ended.then(() => ['fails'])]);
-    if (typeof answer !== 'string') return answer;
-    await this.close();
-    throw new Error(`half ${order.half + 1} ${answer} on ${this.#root}. Its log ends with:\n${this.#log}`);
-  }
-
-  async close(): Promise<void> {
-    this.#running?.child.kill('SIGKILL');
-    await this.#running?.ended;
-    this.#running = undefined;
-  }
-
-  #start() {
-    const child = fork(join(import.meta.dirname, 'player.js'), [this.#root], {
-      execArgv: PLAYER_FLAGS,
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-    });
-    child.stderr?.on('data', (text) => (this.#log = (this.#log + text).slice(-LOG_CHARS)));
-    return { child, ended: once(child, 'close') };
-  }
+/** A killed process leaves its socket. */
+function copyData(from: string, to: string): void {
+  cpSync(from, to, { recursive: true, filter: (path) => !lstatSync(path).isSocket() });
 }

@@ -7,8 +7,10 @@
 
 import type { EventInit } from 'threadkeeper/plugin';
 import { Prng } from '../../simulation/prng.ts';
+import { VERSIONS, type Version } from '../../support/releases.ts';
+import { HOUR_MS, type Outline, someOf } from './random-arguments.ts';
 import { drawEvents, FAR_AHEAD_MS, type Input, KEYS, ROUND_UNITS, START_MS } from './random-events.ts';
-import { drawSteps, HOUR_MS, someOf } from './random-steps.ts';
+import { drawSteps } from './random-steps.ts';
 import type { Step } from './steps.ts';
 
 const DEFINITIONS = 3;
@@ -18,8 +20,12 @@ const UNITS_MS = [1000, 1000, 60_000, 6 * HOUR_MS, 120 * HOUR_MS];
 const IDLE_MS = 400;
 const IDLE_UNIT_MS = 3;
 const ROUNDS = 3;
+/** With the largest, a backlog fills several batches, and more windows may close at once than one pass takes. */
+const SIZES = [1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 5, 5, 5, 10, 10, 40];
 /** The most moves that a definition has before and after the restart. */
 export const MOVES = [3, 4] as const;
+
+export type Half = 0 | 1;
 
 /** By topic. */
 export type Events = Readonly<Record<string, readonly EventInit[]>>;
@@ -28,7 +34,7 @@ export type Move =
   | { readonly type: 'nothing' | 'resume' }
   | { readonly type: 'publish and idle'; readonly events: Events }
   | { readonly type: 'publish'; readonly events: Events; readonly isPaused: boolean }
-  | { readonly type: 'setState'; readonly key: string; readonly state: unknown }
+  | { readonly type: 'setState'; readonly table: string; readonly key: string; readonly state: unknown }
   | { readonly type: 'advanceTime'; readonly timeMs: number }
   /** `choice` picks one dead letter. */
   | { readonly type: 'redrive'; readonly choice: number; readonly isRepaired: boolean };
@@ -36,11 +42,16 @@ export type Move =
 export interface Definition {
   readonly name: string;
   readonly unitMs: number;
+  /** A large round has this many times the usual events. */
+  readonly size: number;
+  /** Before and after the restart. */
+  readonly threads: readonly [number, number];
   readonly inputs: readonly Input[];
   readonly steps: readonly Step[];
   /** Its entry in `pipelines`. */
   readonly settings: { readonly handling: Readonly<Record<string, unknown>> };
-  readonly keeps: boolean;
+  /** What it keeps, by the names that `stateOf` takes. */
+  readonly tables: readonly { readonly name: string; readonly hasHistory: boolean }[];
   /** Its values have to meet, so they have one order. */
   readonly isMerged: boolean;
   /** It runs separately for each of several partitions. */
@@ -55,41 +66,68 @@ export interface Definition {
 
 export interface Plan {
   readonly seed: number;
+  /** It has only the steps of this release. */
+  readonly version: Version;
+  /** The first half ends with SIGKILL. */
+  readonly isKilled: boolean;
   /** The release writes the data, and each build continues on a copy. Otherwise each build has both halves to itself. */
   readonly changesBuild: boolean;
   readonly definitions: readonly Definition[];
 }
 
-export function planOf(seed: number): Plan {
-  const dice = new Prng(seed);
-  const definitions = Array.from({ length: DEFINITIONS }, (_, at) => drawDefinition(dice.fork(), `flow${at + 1}`));
-  return { seed, changesBuild: seed % 2 === 0, definitions };
+/** What all definitions of a plan share. */
+interface Frame {
+  readonly isModern: boolean;
+  readonly isKilled: boolean;
+  readonly hasThreads: boolean;
 }
 
-function drawDefinition(dice: Prng, name: string): Definition {
+export function planOf(seed: number, version: Version = VERSIONS[0]): Plan {
+  const dice = new Prng(seed);
+  const isModern = version !== '0.1.2';
+  const isKilled = isModern && [3, 4].includes(seed % 8);
+  const frame = { isModern, isKilled, hasThreads: isModern && seed % 5 === 2 };
+  const names = Array.from({ length: DEFINITIONS }, (_, at) => `flow${at + 1}`);
+  const definitions = names.map((name) => drawDefinition(dice.fork(), name, frame));
+  return { seed, version, isKilled, changesBuild: seed % 2 === 0, definitions };
+}
+
+function drawDefinition(dice: Prng, name: string, { isModern, isKilled, hasThreads }: Frame): Definition {
   const idles = dice.chance(0.04);
   const unitMs = idles ? IDLE_UNIT_MS : dice.pick(UNITS_MS);
-  const isSpread = !idles && dice.chance(0.3);
-  const topics = ['a', 'b', 'c'].slice(0, isSpread || idles ? 1 : dice.pick([1, 2, 2, 3]));
+  const size = isModern && !idles ? dice.pick(SIZES) : 1;
+  const isSpread = !idles && dice.chance(hasThreads ? 0.5 : 0.3);
+  const isDashboard = isModern && dice.chance(0.3);
+  const topics = ['a', 'b', 'c'].slice(0, isSpread || idles ? 1 : dice.pick(isDashboard ? [1, 1, 2] : [1, 2, 2, 3]));
   const drawn = topics.map((letter) => drawInput(dice, `${name}-${letter}`));
   const sources = drawn.flatMap((input) => drawSources(dice, input, { unitMs, idles }));
-  const keeps = dice.chance(0.6);
+  const keeps = isDashboard || dice.chance(0.5);
   const settings = drawSettings(dice, name, keeps);
   const blocks = !keeps && settings.handling.onPoison === 'stop';
   const failing = dice.pick([0, 0.15, 0.4]);
-  const { steps, regroups, tables } = drawSteps(dice, { unitMs, sources, isSpread, keeps, blocks, failing });
+  const outline: Outline = { isModern, unitMs, size, sources, isSpread, keeps, isDashboard, blocks, failing };
+  const { steps, regroups, rowTopics, groupsRows, hasClock, kept } = drawSteps(dice, outline);
   const isMerged = topics.length > 1 || regroups;
   const partitions = () => (isSpread ? dice.between(2, 4) : isMerged && !idles ? dice.between(1, 3) : 1);
   const inputs = drawn.map((input) => ({ ...input, partitions: partitions() }));
   const rounds = Array.from({ length: ROUNDS }, (_, number): Events => {
-    const shared = { owner: name, unitMs, avoidsTies: isSpread, isReadable: blocks };
-    const round = { number, isLast: number === ROUNDS - 1 && !idles };
+    const shared = { owner: name, unitMs, size, avoidsTies: isSpread, isReadable: blocks };
+    const round = {
+      number,
+      // In 0.1.3, a row from the future raises the time of all groups.
+      isLast: number === ROUNDS - 1 && !idles && !groupsRows,
+      isLarge: size > 1 && (number === 1 || dice.chance(0.4)),
+      // An expired event is settled before its turn. After a kill, it no longer holds up the earlier times behind it in a merge.
+      mayExpire: !(isKilled && number === 1),
+    };
     const eventsOf = (input: Input) =>
-      drawEvents(dice, { ...input, ...shared, isInOrder: tables.includes(input.topic) }, round);
+      drawEvents(dice, { ...input, ...shared, isInOrder: rowTopics.includes(input.topic) }, round);
     return Object.fromEntries(inputs.map((input) => [input.topic, eventsOf(input)]));
   });
-  const definition = { name, unitMs, inputs, steps, settings, keeps, isMerged, isSpread, blocks };
-  const hasClock = keeps || steps.some(({ calls: [[method]] }) => WITH_STATE.includes(method));
+  const tables = kept.map((one) => ({ name: one.name ? `${name}/${one.name}` : name, hasHistory: 'historyMs' in one }));
+  const threadCount = () => (hasThreads ? dice.pick([0, 1, 2, 2]) : 0);
+  const threads = [threadCount(), threadCount()] as const;
+  const definition = { name, unitMs, size, threads, inputs, steps, settings, tables, isMerged, isSpread, blocks };
   const story = idles ? idleStory(rounds) : drawStory(dice, { ...definition, hasClock }, rounds);
   return { ...definition, ...story, settings: story.backlog?.isBegun ? withoutLettersTopic(settings) : settings };
 }
@@ -98,8 +136,6 @@ function drawDefinition(dice: Prng, name: string): Definition {
 function withoutLettersTopic({ handling: { deadLetter: _, ...handling }, ...others }: Definition['settings']) {
   return { ...others, handling };
 }
-
-const WITH_STATE = ['scan', 'dedupe', 'window', 'join', 'lookup', 'combineLatest', 'process'];
 
 function drawInput(dice: Prng, topic: string): Input {
   return { topic, partitions: 1, hasOwnTime: dice.chance(0.5), hasSchema: dice.chance(0.25) };
@@ -160,13 +196,14 @@ function drawStory(dice: Prng, cast: Cast, rounds: readonly Events[]): Story {
   };
 }
 
-function drawMove(dice: Prng, { keeps, hasClock, isSpread, unitMs }: Cast, nowMs: number): Move {
+function drawMove(dice: Prng, { tables, hasClock, isSpread, unitMs }: Cast, nowMs: number): Move {
   // Whether a deletion has left its mark depends on the order of the partitions, and would show once the key is empty.
   const state = dice.pick([{ set: dice.below(100) }, 'set', isSpread ? 0 : null]);
-  const set: Move = { type: 'setState', key: dice.pick([...KEYS, 'other']), state };
+  const key = dice.pick([...KEYS, 'other']);
+  const sets = tables.slice(0, 2).map(({ name }): Move => ({ type: 'setState', table: name, key, state }));
   const advance: Move = { type: 'advanceTime', timeMs: nowMs + dice.between(-2, 2) * unitMs };
   const redrive: Move = { type: 'redrive', choice: dice.below(1000), isRepaired: dice.chance(0.8) };
-  return dice.pick([redrive, redrive, ...(keeps ? [set, set] : []), ...(hasClock ? [advance] : [])]);
+  return dice.pick([redrive, redrive, ...sets, ...(hasClock ? [advance] : [])]);
 }
 
 /** Idle time would make later events late, or not, by the machine's speed. So it gets all its events in one call. */

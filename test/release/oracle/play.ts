@@ -2,39 +2,25 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { App, PipelineStatus } from 'threadkeeper';
-import type { PipelineDefinition } from 'threadkeeper/streams';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { Build } from './build.ts';
+import type { Cast } from './cast.ts';
 import type { Setting } from './functions.ts';
-import { markOutputs, type Observation, readLetters, readOutputs, readStates } from './observations.ts';
-import { type Definition, type Events, MOVES, type Move, type Plan } from './plan.ts';
-import { OUTPUTS } from './random-steps.ts';
-import { addSteps } from './steps.ts';
+import { markOutputs, type Observation, readCounts, readLetters, readOutputs, readStates } from './observations.ts';
+import { type Definition, type Events, type Half, MOVES, type Move, type Plan } from './plan.ts';
+import { OUTPUTS } from './random-ends.ts';
 
 /** No timeout may depend on the machine's load. */
 const PATIENCE_MS = 300_000;
 const POLL_MS = 10;
 
-export type Half = 0 | 1;
-
 interface Running extends Definition {
   readonly setting: Setting;
 }
 
-/** The plan's definitions, as they are built. */
-interface Cast {
-  readonly handlers: readonly PipelineDefinition[];
-  readonly settings: readonly Setting[];
+interface Play extends Cast {
   beforeMove?(): void;
   beforeStop?(seen: readonly Observation[]): void;
-}
-
-function castOf(build: Build, { definitions }: Plan): Cast {
-  const settings = definitions.map(({ unitMs }) => ({ unitMs, isBroken: false }));
-  const handlers = definitions.map(({ name, steps }, at) =>
-    build.streams.definePipeline(name, (from) => addSteps(from, steps, build, settings[at] as Setting)),
-  );
-  return { handlers, settings };
 }
 
 /** @param folder  has the data that the first half has left */
@@ -43,7 +29,7 @@ export async function playHalf(
   plan: Plan,
   half: Half,
   folder: string,
-  cast = castOf(build, plan),
+  cast: Play,
 ): Promise<Observation[]> {
   const all = plan.definitions.map((one, at) => ({ ...one, setting: cast.settings[at] as Setting }));
   for (const one of all) one.setting.isBroken = !one.blocks;
@@ -57,11 +43,13 @@ export async function playHalf(
       cast.beforeMove?.();
       await Promise.all(all.map((one) => makeMove(app, one, one.moves[half][at] ?? { type: 'nothing' })));
       const statuses = await settle(app, all);
-      for (const one of all) {
+      for (const [position, one] of all.entries()) {
         one.setting.isBroken = !one.blocks;
         seen.push(...(await readStates(app, one, first + at)));
-        // Counts begin again at a start, and the stop may have come at any point of the backlog.
-        if (!(half === 1 && at === 0 && one.backlog?.isBegun)) seen.push(countsOf(one, first + at, before, statuses));
+        const [move, fields] = [first + at, cast.takeCalls?.(position) ?? {}];
+        if (move === MOVES[0] + 1 && !resumesAtOnePoint(plan, one)) continue;
+        seen.push(...readCounts(one, move, before, statuses));
+        seen.push({ definition: one.name, kind: 'call count', subject: 'of its functions', move, fields });
       }
       before = statuses;
       await markOutputs(app, first + at);
@@ -75,6 +63,11 @@ export async function playHalf(
     await app.stop();
   }
   return seen;
+}
+
+/** Counts begin again at a start. A stop may come at any point of a backlog, and a kill also before an expired event is settled. */
+function resumesAtOnePoint({ changesBuild, isKilled }: Plan, { backlog }: Definition): boolean {
+  return changesBuild || !(isKilled || backlog?.isBegun);
 }
 
 function appOf(build: Build, all: readonly Running[], { handlers }: Cast, cwd: string): App {
@@ -107,7 +100,7 @@ async function makeMove(app: App, one: Running, move: Move): Promise<void> {
       await app.catchUp(name);
       return await until(async () => ((await app.statusOf(name)).eventTime ?? []).every(hasNothingOpen));
     case 'setState':
-      return await app.setState(name, move.key, { state: move.state });
+      return await app.setState(move.table, move.key, { state: move.state });
     case 'advanceTime':
       return await app.advanceTime(name, move.timeMs);
     case 'redrive':
@@ -149,17 +142,6 @@ function isQuiet({ inFlight, work }: PipelineStatus): boolean {
 
 async function until(isDone: () => Promise<boolean>): Promise<void> {
   while (!(await isDone())) await delay(POLL_MS);
-}
-
-/** What `status` has counted during this move. */
-function countsOf({ name }: Definition, move: number, ...both: (readonly PipelineStatus[])[]): Observation {
-  const [before = {}, after = {}] = both.map((statuses): Record<string, number | undefined> => {
-    const { discarded, skipped, expired, deadLetters } = statuses.find((one) => one.name === name) ?? {};
-    return { ...discarded, skipped, expired, deadLetters };
-  });
-  const added = Object.entries(after).map(([what, count = 0]) => [what, count - (before[what] ?? 0)] as const);
-  const fields = Object.fromEntries(added.filter(([, count]) => count !== 0));
-  return { definition: name, kind: 'count', subject: 'in status', move, fields };
 }
 
 async function leaveBacklogs(app: App, all: readonly Running[]): Promise<void> {

@@ -3,6 +3,7 @@
 import { isRecord } from '../../../core/events/envelope/envelope.ts';
 import type {
   AggregateRule,
+  CallOptions,
   DedupeOptions,
   FromOptions,
   JoinOptions,
@@ -10,17 +11,17 @@ import type {
   LookupOptions,
   Processor,
   ReversibleRule,
+  SessionOptions,
   Stream,
   WindowedStream,
   WindowKind,
-  WindowOptions,
 } from '../../../plugins/streams/types.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { describe, differencesIn } from './comparison.ts';
-import { FAILURES, functionsFor } from './functions.ts';
-import { INTENDED, type Intended } from './intended.ts';
+import { FAILURES, FUNCTION_NAMES } from './functions.ts';
+import { type Intended, intendedFrom } from './intended.ts';
 import type { Observation } from './observations.ts';
-import { type Definition, planOf } from './plan.ts';
+import { type Definition, type Plan, planOf } from './plan.ts';
 import type { Call } from './steps.ts';
 
 const t = suite('release/oracle');
@@ -47,20 +48,24 @@ const KINDS = {
   months: { timezone: true, count: true },
 } satisfies { [Kind in Keys<WindowKind<0>>]: Layout<Kind> };
 
-const OF = { of: true, where: false };
+const OF = { of: true, where: true };
 const PUBLIC = {
   from: { time: true, outOfOrderMs: true, idleMs: true, aheadMs: true, discarded: true } satisfies Each<
     keyof FromOptions<0>
   >,
   filter: true,
   map: true,
-  tap: false,
+  tap: true,
   flatMap: true,
   keyBy: true,
   merge: true,
   scan: { name: true, ttlMs: true } satisfies OptionsOf<'scan', 2>,
   dedupe: { name: true, by: true, withinMs: true } satisfies Each<keyof DedupeOptions<0>>,
-  window: { ...KINDS, ...({ name: true, early: true, lateMs: true } satisfies Each<keyof WindowOptions>) },
+  window: {
+    ...KINDS,
+    sliding: { sizeMs: true },
+    ...({ name: true, early: true, lateMs: true, time: true } satisfies Each<keyof SessionOptions>),
+  },
   aggregate: {
     count: OF,
     sum: OF,
@@ -72,11 +77,11 @@ const PUBLIC = {
     first: OF,
     last: OF,
     collect: { ...OF, max: true },
-    top: false,
+    top: { ...OF, weight: true, max: true },
   } satisfies Rules,
   reduce: true,
-  groupBy: false,
-  mapAsync: false,
+  groupBy: { name: true } satisfies OptionsOf<'groupBy', 1>,
+  mapAsync: { concurrency: true, timeoutMs: true, retry: true } satisfies Each<keyof CallOptions>,
   join: {
     name: true,
     withinMs: true,
@@ -84,11 +89,11 @@ const PUBLIC = {
       NonNullable<JoinOptions['unmatched']>
     >,
   } satisfies Record<keyof JoinOptions, unknown>,
-  lookup: { name: true, ttlMs: true, historyMs: true, by: false } satisfies Each<keyof LookupOptions>,
+  lookup: { name: true, ttlMs: true, historyMs: true, by: true } satisfies Each<keyof LookupOptions>,
   combineLatest: { name: true, ttlMs: true } satisfies OptionsOf<'combineLatest', 1>,
   process: { name: true, state: true, handle: true, onTimer: true } satisfies Each<keyof Processor<0, 0, 0, 0>>,
-  to: { type: true, id: false, tombstones: false } satisfies OptionsOf<'to', 1>,
-  keep: { ttlMs: true, name: false, historyMs: false } satisfies Each<keyof KeepOptions>,
+  to: { type: true, id: true, tombstones: true } satisfies OptionsOf<'to', 1>,
+  keep: { ttlMs: true, name: true, historyMs: true } satisfies Each<keyof KeepOptions>,
 } satisfies Record<'from' | Exclude<keyof Stream<0>, '~types'> | keyof WindowedStream<0>, unknown>;
 
 /** Such as `window.days.count` and `join.unmatched.left`. */
@@ -120,7 +125,7 @@ t('200 seeds reach every step and option', () => {
 
 t('200 seeds reach every function, failure and schema, and the settings for failures', () => {
   const wanted = [
-    ...Object.keys(functionsFor({ unitMs: 1, isBroken: true })).map((name) => `function.${name}`),
+    ...FUNCTION_NAMES.map((name) => `function.${name}`),
     ...Object.keys(FAILURES).map((name) => `fails.${name}`),
     ...['from.schema', 'to.schema', 'process.state.schema', 'timezone.function', 'timezone.Europe/Berlin'],
     ...['filter', 'map', 'flatMap', 'keyBy', 'scan', 'reduce', 'handle', 'of'].map((name) => `${name}.touches`),
@@ -130,27 +135,78 @@ t('200 seeds reach every function, failure and schema, and the settings for fail
   assert.equal(rareAmong(wanted), []);
 });
 
+const has = (one: Definition, method: string) => callsOf(one).some(([name]) => name === method);
+const hasPath = (one: Definition, path: string) => callsOf(one).flatMap(pathsOfCall).includes(path);
+
+/** Such a step has values that wait for the clock whenever the app ends. */
+const waitsIn = (path: string) => (one: Definition) => hasPath(one, path) && hasPath(one, 'from.outOfOrderMs');
+
+/** No step but `keep` reads the results of a step with this path, and a batch has many events of one key. */
+function isOnlyKept(path: string) {
+  return ({ steps, size }: Definition) =>
+    size > 1 &&
+    steps.some(({ calls }, at) => {
+      const readers = steps.filter(({ on }) => on === at).flatMap((step) => step.calls);
+      return (
+        calls.flatMap(pathsOfCall).includes(path) && readers.length > 0 && readers.every(([name]) => name === 'keep')
+      );
+    });
+}
+
+function rareIn(plans: readonly Plan[], situations: Record<string, (one: Definition) => boolean>): string[] {
+  const definitions = plans.flatMap((plan) => plan.definitions);
+  return Object.entries(situations).flatMap(([name, isIn]) =>
+    definitions.filter(isIn).length < TIMES_MIN ? name : [],
+  );
+}
+
+t('the seeds have threads, and large backlogs for results that only `keep` reads', () => {
+  const paths = ['window.early', 'window.lateMs', 'window.session', 'window.sliding', 'aggregate.top', 'groupBy'];
+  const situations: Record<string, (one: Definition) => boolean> = {
+    ...Object.fromEntries(paths.map((path) => [path, isOnlyKept(path)])),
+    'several threads': ({ threads, isSpread }) => isSpread && threads[1] > 1,
+    'a merge on a thread': ({ threads, isMerged }) => isMerged && threads[1] > 0,
+    'calls on a thread': (one) => one.threads[1] > 0 && has(one, 'mapAsync'),
+  };
+  assert.equal(rareIn(PLANS, situations), []);
+});
+
+t('kills meet each step that has waiting values, with and without a change of the build', () => {
+  const paths = ['lookup', 'process', 'join', 'window.sliding', 'window.session', 'groupBy', 'mapAsync'];
+  const situations = Object.fromEntries(paths.map((path) => [path, waitsIn(path)]));
+  for (const changes of [true, false]) {
+    const killed = PLANS.filter(({ isKilled, changesBuild }) => isKilled && changesBuild === changes);
+    assert.equal(rareIn(killed, situations), []);
+  }
+});
+
+t('the plans for 0.1.2 have nothing that it lacks', () => {
+  const definitions = PLANS.flatMap(({ seed }) => planOf(seed, '0.1.2').definitions);
+  const paths = new Set(definitions.flatMap((one) => callsOf(one).flatMap(pathsOfCall)));
+  const added =
+    /^(tap|groupBy|mapAsync|window.(sliding|time)|aggregate.(top|\w+.where)|lookup.by|to.(id|tombstones)|keep.(name|historyMs))$/;
+  assert.equal(
+    [...paths].filter((path) => added.test(path)),
+    [],
+  );
+  assert.ok(definitions.every(({ threads }) => Math.max(...threads) === 0));
+});
+
 t('half of the seeds change the build, and do so in each of these situations', () => {
   const changing = PLANS.filter(({ changesBuild }) => changesBuild);
-  const has = (one: Definition, method: string) => callsOf(one).some(([name]) => name === method);
   const situations: Record<string, (one: Definition) => boolean> = {
     'several inputs and partitions': ({ inputs }) => inputs.filter(({ partitions }) => partitions > 1).length > 1,
     'a branch': ({ steps }) => steps.filter(({ on }) => on === 0).length > 1,
-    'a kept key from several partitions': (one) => one.isSpread && one.keeps && has(one, 'keyBy'),
+    'a kept key from several partitions': (one) => one.isSpread && one.tables.length > 0 && has(one, 'keyBy'),
     'an unread backlog before a merge': ({ backlog, isMerged }) => isMerged && backlog?.isBegun === false,
-    'a stop during the work': ({ backlog, keeps }) => keeps && backlog?.isBegun === true,
+    'a stop during the work': ({ backlog, tables }) => tables.length > 0 && backlog?.isBegun === true,
     'a stopped partition': ({ backlog, blocks }) => blocks && backlog !== null,
     'a value from setState': ({ moves }) => moves[0].some(({ type }) => type === 'setState'),
     'a redrive afterwards': ({ moves }) => moves[1].some(({ type }) => type === 'redrive'),
     'idle time afterwards': ({ moves }) => moves[1].some(({ type }) => type === 'publish and idle'),
   };
-  const definitions = changing.flatMap((plan) => plan.definitions);
-  const rare = Object.entries(situations).filter(([, isIn]) => definitions.filter(isIn).length < TIMES_MIN);
   assert.is(changing.length, PLANS.length / 2);
-  assert.equal(
-    rare.map(([name]) => name),
-    [],
-  );
+  assert.equal(rareIn(changing, situations), []);
 });
 
 function output(key: string, fields: Observation['fields'], move = 1): Observation {
@@ -158,7 +214,7 @@ function output(key: string, fields: Observation['fields'], move = 1): Observati
 }
 
 const [ADA_1, ADA_2, BOB] = [output('ada', { id: 1 }), output('ada', { id: 2 }), output('bob', { id: 3 })];
-const compare = (change: readonly Observation[], intended = INTENDED) =>
+const compare = (change: readonly Observation[], intended = intendedFrom('0.1.3')) =>
   differencesIn(planOf(1), { release: [ADA_1, ADA_2, BOB], change }, intended);
 const subjectsOf = (...args: Parameters<typeof compare>) => compare(...args).map(({ subject }) => subject);
 
@@ -176,6 +232,20 @@ t('the order between keys is no difference, and a line of the table excuses only
   assert.equal(subjectsOf([BOB, output('ada', { emitid: 'x', id: 1 }), ADA_2]), []);
   assert.equal(subjectsOf(typed, [forBob]), ['outputs of ada']);
   assert.equal(subjectsOf([ADA_1, ADA_2, output('bob', { id: 4 })], [forBob]), ['outputs of bob']);
+});
+
+t('a function may run less often than on the release, except that of `tap`, and never more often', () => {
+  const calls = (fields: Observation['fields']): Observation[] => [
+    { ...output('its functions', fields), kind: 'call count' },
+  ];
+  const release = { 'most in s1': 5, 'look in s2': 5 };
+  const differs = (change: Observation['fields']) =>
+    differencesIn(planOf(1), { release: calls(release), change: calls(change) }, []).length > 0;
+  assert.not.ok(differs({ ...release, 'most in s1': 4 }));
+  assert.not.ok(differs({ 'look in s2': 5 }));
+  assert.ok(differs({ ...release, 'most in s1': 6 }));
+  assert.ok(differs({ ...release, 'same in s3': 1 }));
+  assert.ok(differs({ ...release, 'look in s2': 4 }));
 });
 
 t('a failure shows the definition, and the lines around the first difference', () => {

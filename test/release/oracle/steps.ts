@@ -28,7 +28,7 @@ export function addSteps(from: From, steps: readonly Step[], build: Pick<Build, 
   const resolve = (given: unknown): unknown => {
     if (Array.isArray(given)) return given.map(resolve);
     if (!isRecord(given)) return given;
-    if ('function' in given) return functionOf(unchecked<FunctionUse>(given), setting);
+    if ('function' in given) return functionOf(unchecked<FunctionUse>(given), streams.length, setting);
     if ('stream' in given) return streams[Number(given.stream)];
     if (!('schema' in given)) return Object.fromEntries(Object.entries(given).map(([at, one]) => [at, resolve(one)]));
     const schema = schemasFor(setting)[unchecked<SchemaName>(given.schema)];
