@@ -199,6 +199,12 @@ function isTable(nodes: readonly Node[], source: number): boolean {
   return feedsRows;
 }
 
+/** Whether the step is on the way from a table to its `lookup`. */
+export function passesRowsOn({ nodes, sources }: Graph, node: Node): boolean {
+  const earlier = before(nodes, node).map(({ at }) => at);
+  return isTable(nodes, node.at) && sources.some((source) => source.isTable && earlier.includes(source.at));
+}
+
 function onlyFillsRows(nodes: readonly Node[], source: number): boolean {
   const reached = new Set([source]);
   for (const position of reached) {

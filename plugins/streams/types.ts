@@ -150,7 +150,7 @@ interface TopRule<Value> {
   /** The rule takes only the values that this function accepts. Default: all. */
   readonly where?: Of<Value, boolean>;
   readonly of: Of<Value, unknown>;
-  /** What a value adds to its total. It may not be negative. Default 1. */
+  /** What a value adds to its total. It may be negative only in a sliding window and after `groupBy`. Default 1. */
   readonly weight?: Numeric<Value>;
   /** How many to list. Default 10. */
   readonly max?: number;
@@ -166,6 +166,7 @@ export type ReversibleRule<Value> = {
   | { readonly by: 'min' | 'max'; readonly of: Numeric<Value>; readonly take?: Of<Value, unknown> }
   | { readonly by: 'distinct'; readonly of: Of<Value, unknown> }
   | TopRule<Value>
+  | { readonly by: 'first' | 'last'; readonly of: Of<Value, unknown> }
 );
 
 type Returns<Rule, Name extends string> = Rule extends { readonly [_ in Name]: (...args: never) => infer Result }
@@ -209,7 +210,7 @@ export interface WindowedStream<Value, Kept = never> {
 }
 
 /** A group may become empty. */
-type NullIfEmpty<Rule> = Rule extends { readonly by: 'mean' | 'min' | 'max' } ? null : never;
+type NullIfEmpty<Rule> = Rule extends { readonly by: 'mean' | 'min' | 'max' | 'first' | 'last' } ? null : never;
 
 /** A stream in groups that values join and leave. Say what each group computes. `Fields` are those that every result has. */
 export interface GroupedStream<Value, Fields, Kept = never> {

@@ -39,7 +39,16 @@ const WITH_SHARED_INDEX = [
 
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
 export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction | IntendedDelay)[]>> = {
-  '0.1.3': [],
+  '0.1.3': [
+    {
+      what: 'scenario/streams/live-tables: in a sliding window, top sorts ties by value, and refuses a negative weight and a huge value',
+      reason: 'a corrected wrong result: a negative weight counts in a sliding window',
+    },
+    {
+      what: 'scenario/streams/live-tables: a chain that cannot work is refused, with what to write instead',
+      reason: 'a new step: a sliding window takes `last`',
+    },
+  ],
   '0.1.2': [
     ...[
       'Stream.groupBy: a new required member',

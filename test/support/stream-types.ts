@@ -71,6 +71,8 @@ has<{ key: string; start: number | null; sum: number; kinds: number }>()(
     sum: { by: 'sum', of: (price) => price },
     kinds: { by: 'distinct', of: (_, { key }) => key },
   }), true);
+has<{ key: string; first: string | null; last: number | null }>()(
+  byUser.aggregate({ first: { by: 'first', of: (call) => call.at }, last: { by: 'last', of: (call) => call.tip } }), true);
 has<boolean>()(calls.window({ session: { gapMs: 1 } }, { time: 'start', early: true }).aggregate({}).map(({ final }) => final), true);
 has<{ left: Call; right: number | null }>()(calls.lookup(prices, { by: (call) => call.tip }), true);
 has<{ left: Call; right: string }>()(calls.join(calls.map(String), { withinMs: 1 }), true);
@@ -152,7 +154,8 @@ const MISTAKES = [
   'calls.window({ sliding: { sizeMs: 1 } }, { early: true });',
   "calls.window({ days: {} }, { time: 'start' });",
   'slide.reduce((sum: number) => sum, 0);',
-  "slide.aggregate({ last: { by: 'last', of: () => 1 } });",
+  "slide.aggregate({ all: { by: 'collect', of: () => 1 } });",
+  "slide.aggregate({ last: { by: 'last', of: () => 1 } }).map(({ last }) => last.toFixed());",
   "slide.aggregate({ mean: { by: 'mean', of: (call) => call.units } }).map(({ mean }) => mean.toFixed());",
   'calls.groupBy((call) => call.units > 0);',
   'byUser.keep();',

@@ -77,13 +77,15 @@ interface ChangeFacts {
   readonly floorMs: number;
 }
 
-const RESHAPING = ['tumbling', 'hopping', 'days', 'months', 'session', 'by', 'aggregates'] as const;
+const DIVIDING = ['tumbling', 'hopping', 'days', 'months', 'session', 'by'] as const;
 
 /** @returns `open` if the new options touch no window */
 export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFacts): Change | null {
-  const reshapes = RESHAPING.some((option) => !isSame(before[option], after[option]));
+  const reshapes = dividesAnew(before, after) || newAggregates(before, after).length > 0;
   const reopens = after.outOfOrderMs > before.outOfOrderMs || after.lateMs > before.lateMs;
-  if (!reshapes && !reopens && after.lateMs === before.lateMs) return open;
+  // A removed aggregate makes nothing partial, but the open windows still have its state (E697).
+  if (!reshapes && !reopens && after.lateMs === before.lateMs && isSame(before.aggregates, after.aggregates))
+    return open;
   // A session that starts within the gap would have continued an earlier one.
   const reachMs = after.session === null ? 0 : after.session.gapMs - 1;
   const watermarkMs = Math.max(floorMs, newestMs - before.outOfOrderMs);
@@ -100,10 +102,17 @@ export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFac
 /** The names of those that a change has touched. If it has changed more than some aggregates, that is all of them. */
 export function aggregatesChanged(change: Change | null, after: Layout): readonly string[] {
   const before = change?.unlabelled ?? after;
-  const names = Object.keys(after.aggregates);
-  const changed = names.filter((name) => !isSame(before.aggregates[name], after.aggregates[name]));
-  const touchesAll = RESHAPING.some((option) => option !== 'aggregates' && !isSame(before[option], after[option]));
-  return touchesAll || changed.length === 0 ? names : changed;
+  const changed = newAggregates(before, after);
+  return dividesAnew(before, after) || changed.length === 0 ? Object.keys(after.aggregates) : changed;
+}
+
+function dividesAnew(before: Layout, after: Layout): boolean {
+  return DIVIDING.some((option) => !isSame(before[option], after[option]));
+}
+
+/** The names of those that are added or changed. */
+function newAggregates(before: Layout, after: Layout): readonly string[] {
+  return Object.keys(after.aggregates).filter((name) => !isSame(before.aggregates[name], after.aggregates[name]));
 }
 
 function layoutOf(options: Layout): Layout {

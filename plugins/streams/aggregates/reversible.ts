@@ -18,10 +18,19 @@ export type Bag = Pick<StateStore, 'get' | 'put' | 'delete' | 'range'>;
 /** 1 adds a value, and -1 takes it back. */
 export type Sign = 1 | -1;
 
+/** A value's place among the others. */
+export interface Arrival {
+  readonly timeMs: number;
+  /** It rises with each value that the step gets. */
+  readonly number: number;
+}
+
 /** A state is null before the first value. */
 export interface Reversible {
+  /** Another aggregate with the same `change`. Stored shares name that one, so whatever knows it can take the value back. */
+  readonly storedAs?: 'min';
   /** What to store of that which a window would aggregate. It is never null. @throws for a value that does not fit */
-  partOf(value: unknown, name: string): unknown;
+  partOf(value: unknown, name: string, arrival: Arrival): unknown;
   change(state: unknown, part: unknown, sign: Sign, bag: Bag): unknown;
   result(state: unknown, bag: Bag, rule: AggregateRule): unknown;
 }
@@ -74,6 +83,8 @@ export const REVERSIBLE = {
   mean: summing(([count, sum]) => (count === 0 ? null : nearestTo(sum) / count)),
   min: extreme(1),
   max: extreme(-1),
+  first: byTime(1),
+  last: byTime(-1),
   distinct: DISTINCT,
   top: TOP,
 } satisfies Record<string, Reversible>;
@@ -98,12 +109,9 @@ function extreme(direction: Sign): Reversible {
       const [number, timeMs, taken] = value as Extreme;
       return textOfNumber(direction * number) + timeKey(timeMs) + nameable(JSON.stringify(taken), `${name}.take`);
     },
-    change(_, piece, sign, bag) {
-      counted(bag, piece as string, sign);
-      return null;
-    },
+    change: changeOrdered,
     result(_, bag, { take }) {
-      const first = bag.range('', PAST_NUMBERS, 1)[0]?.[0];
+      const first = firstIn(bag);
       if (first === undefined) return null;
       // Adding 0 turns -0 into 0.
       if (take === null) return direction * numberOfText(first) + 0;
@@ -111,6 +119,28 @@ function extreme(direction: Sign): Reversible {
       return JSON.parse(first.slice(NUMBER_LENGTH + TIME_LENGTH) || 'null');
     },
   };
+}
+
+/** `first` and `last`. Among equal times, the order of arrival decides, as in a window. */
+function byTime(direction: Sign): Reversible {
+  return {
+    storedAs: 'min',
+    partOf: (value, name, { timeMs, number }) =>
+      textOfNumber(direction * timeMs) +
+      textOfNumber(direction * number) +
+      nameable(JSON.stringify(value), `${name}.of`),
+    change: changeOrdered,
+    result: (_, bag) => JSON.parse(firstIn(bag)?.slice(2 * NUMBER_LENGTH) ?? 'null'),
+  };
+}
+
+function changeOrdered(_: unknown, piece: unknown, sign: Sign, bag: Bag): null {
+  counted(bag, piece as string, sign);
+  return null;
+}
+
+function firstIn(bag: Bag): string | undefined {
+  return bag.range('', PAST_NUMBERS, 1)[0]?.[0];
 }
 
 /** @returns by how much the number of different pieces has changed. While an erase runs, a piece may be missing */

@@ -20,13 +20,23 @@ interface Ranking extends Spilled {
   readonly leaders: readonly Weighted[];
 }
 
+interface Weighing {
+  readonly of: UserFunction;
+  readonly weightOf: UserFunction | null;
+  /** Whether the step orders all totals, and not only the leaders. */
+  readonly mayFall: boolean;
+}
+
 /** Returns the function that gives a value's `Weighted`, or undefined if the rule leaves it out. */
-export function weighing(name: string, of: UserFunction, weightOf: UserFunction | null): UserFunction {
+export function weighing(name: string, { of, weightOf, mayFall }: Weighing): UserFunction {
+  const what = `${name}.weight`;
   return (value, context): Weighted | undefined => {
     const ranked = of(value, context) ?? null;
     if (ranked === null) return undefined;
-    const weight = weightOf === null ? 1 : checkedWeight(weightOf(value, context), `${name}.weight`);
-    return weight === null ? undefined : [nameable(textOfValue(ranked), `${name}.of`), weight];
+    const weight = weightOf === null ? 1 : checkedWeight(weightOf(value, context), what);
+    if (weight === null) return undefined;
+    if (weight < 0 && !mayFall) throw new RangeError(`${what} is ${weight}, and may not be negative`);
+    return [nameable(textOfValue(ranked), `${name}.of`), weight];
   };
 }
 
@@ -35,7 +45,6 @@ function checkedWeight(given: unknown, what: string): number | null {
     if (isMissing(given)) return null;
     throw new TypeError(`${what} is ${JSON.stringify(given)}, not a number`);
   }
-  if (given < 0) throw new RangeError(`${what} is ${given}, and may not be negative`);
   return summable(given, what);
 }
 

@@ -2,7 +2,8 @@
  * The step `groupBy`: treats a stream as a table with a row for each key, and aggregates the rows of each group.
  *
  * State: `r <key>` holds a row's rank, and what it has added to its group (groups.ts). A deleted row leaves its rank for a day, as in
- * `keep`, and `x <time> <key>` says when that ends by the system clock.
+ * `keep`, and `x <time> <key>` says when that ends by the system clock. Such an entry also says when to look at a group's own time
+ * again (group-times.ts).
  * An erase can emit nothing, and may change only one more entry for each that it deletes. So it moves what a row has added to
  * `e <number><group>`, and the step takes that back at its next value or tick.
  */
@@ -12,17 +13,17 @@ import { DUE_MAX, firstKeyIn, TimeIndex } from '../../../core/events/operators/t
 import { DELETION_MS, wins } from '../../../core/events/state/kept-values.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
+import type { AggregateRules } from '../../operators/window/aggregates.ts';
 import {
   addMember,
   Groups,
   type Member,
   nextNumber,
-  RisingTime,
   RULE_EFFECTS,
   removeMember,
   withGroupEntries,
 } from '../aggregates/groups.ts';
-import { contextOf, type Item, isoOf, LAST_MS } from '../item.ts';
+import { contextOf, type Item, isoOf } from '../item.ts';
 import { LostRows } from '../notices/lost-rows.ts';
 import { OddAggregates } from '../notices/odd-aggregates.ts';
 import {
@@ -39,6 +40,7 @@ import {
   validated,
   withoutKey,
 } from '../step.ts';
+import { GroupTimes } from './group-times.ts';
 import { keyIn } from './stateless.ts';
 import { type BytesGuard, bytesGuard } from './undecoded.ts';
 
@@ -47,7 +49,6 @@ const ROW = 'r';
 const [ERASED, PAST_ERASED] = ['e', 'f'];
 const DELETIONS = new TimeIndex({ prefix: 'x' });
 const NUMBER_LENGTH = timeKey(0).length;
-const NEWEST = new RisingTime('newest');
 /** How many erased rows one value or tick takes back. Each is a result, which later steps may multiply. */
 const ERASED_MAX = 10;
 
@@ -92,10 +93,11 @@ class GroupedTable implements Step {
   readonly #groups: Groups;
   readonly #context: StepContext;
   readonly #discarded: string | null;
+  readonly #rowsAheadMs: number | null;
   readonly #refusalOf: BytesGuard;
   readonly #oddities: OddAggregates;
   readonly #lostRows: LostRows;
-  readonly #definition: StateDefinition<{ aggregates: object }>;
+  readonly #definition: StateDefinition<{ aggregates: AggregateRules }>;
 
   constructor(groupOf: UserFunction, groups: Groups, setup: StepSetup) {
     const { context, discarded } = setup;
@@ -103,6 +105,7 @@ class GroupedTable implements Step {
     this.#groups = groups;
     this.#context = context;
     this.#discarded = discarded;
+    this.#rowsAheadMs = setup.rowsAheadMs ?? null;
     this.#refusalOf = bytesGuard(setup);
     this.#oddities = new OddAggregates(groups.aggregates, context);
     this.#lostRows = new LostRows(setup, rowOf);
@@ -110,36 +113,52 @@ class GroupedTable implements Step {
     this.#definition = new StateDefinition({ options, effects: { aggregates: RULE_EFFECTS }, log: context.log });
   }
 
-  apply(item: Item, { state, nowMs }: StepScope): readonly Output[] {
+  apply(item: Item, scope: StepScope): readonly Output[] {
+    const { state, nowMs } = scope;
     if (item.key === '') return withoutKey(item, this.#discarded);
     const refusal = this.#refusalOf(item);
     if (refusal !== null) return refusal;
     this.#lostRows.checkDropped(state);
-    this.#definition.record(state);
-    NEWEST.raise(state, item.timeMs);
-    // A backlog gets no ticks. Each value forgets more deletions than it can add.
-    forgetDeletions(state, nowMs, 2);
-    const touched = new Set([...takeBackErased(state), ...this.#replaceRow(item, state, nowMs)]);
-    return this.#emit(state, touched);
+    this.#recordOptions(state);
+    // The user's functions may change the item's time.
+    const { timeMs } = item;
+    const times = new GroupTimes(scope, this.#rowsAheadMs);
+    // A backlog gets no ticks. Each value forgets as much as it can add.
+    forgetDue(scope, times, 2);
+    const [erased, changed] = [takeBackErased(state), this.#replaceRow(item, state, nowMs)];
+    for (const group of times.raise(timeMs, changed)) lookAgainTomorrow(scope, group);
+    const results = this.#emit(state, new Set([...erased, ...changed]), times);
+    times.store();
+    return results;
   }
 
-  takeDue({ state, nowMs, tickAgain }: StepScope): readonly Output[] {
+  takeDue(scope: StepScope): readonly Output[] {
+    const { state, tickAgain } = scope;
     this.#lostRows.checkDropped(state);
-    const mayHaveMore = forgetDeletions(state, nowMs, DUE_MAX);
+    const times = new GroupTimes(scope, this.#rowsAheadMs);
+    const mayHaveMore = forgetDue(scope, times, DUE_MAX);
     const touched = new Set(takeBackErased(state));
     if (mayHaveMore || hasErased(state)) tickAgain?.();
-    return this.#emit(state, touched);
+    if (touched.size === 0) return NOTHING;
+    this.#recordOptions(state);
+    const results = this.#emit(state, touched, times);
+    times.store();
+    return results;
   }
 
   onRestart(state: StateStore): void {
-    NEWEST.reset(state);
+    GroupTimes.reset(state);
   }
 
   inspect(key: string, state: StateStore): readonly InspectedItem[] {
     const row = rowOf(state, key);
     const kind = row?.untilMs === undefined ? 'row' : 'deleted row';
     const own = row === undefined ? [] : [{ kind, start: isoOf(row.rankMs), value: { group: row.in?.group ?? null } }];
-    return [...own, ...this.#groups.inspect(state, key, 'group')];
+    return [...own, ...this.#groups.inspect(state, key, 'group', this.#definition.earlier(state)?.aggregates)];
+  }
+
+  #recordOptions(state: StateStore): void {
+    this.#groups.recordChange(state, this.#definition.record(state)?.aggregates);
   }
 
   /** @returns the groups that it has touched, the old one first */
@@ -162,16 +181,16 @@ class GroupedTable implements Step {
     const given = this.#groupOf(item.value, contextOf(item)) ?? null;
     if (given === null) return { rankMs };
     const group = keyIn(given, 'the group');
-    const member = addMember(state, group, this.#groups.shareOf(item, state, this.#oddities), nextNumber(state));
+    const number = nextNumber(state);
+    const member = addMember(state, group, this.#groups.shareOf(item, state, this.#oddities, number), number);
     return { rankMs, in: { group, member } };
   }
 
-  #emit(state: StateStore, groups: ReadonlySet<string>): readonly Output[] {
+  #emit(state: StateStore, groups: ReadonlySet<string>, times: GroupTimes): readonly Output[] {
     if (groups.size === 0) return NOTHING;
-    // After a restart of the clock, an erase may come before the next value.
-    const [timeMs, version] = [Math.max(NEWEST.in(state), -LAST_MS), String(nextNumber(state))];
+    const version = String(nextNumber(state));
     return Array.from(groups, (key) =>
-      this.#groups.resultOf(state, { type: TYPE, key, timeMs, version }, this.#context),
+      this.#groups.resultOf(state, { type: TYPE, key, timeMs: times.of(key), version }, this.#context),
     );
   }
 }
@@ -187,12 +206,21 @@ function setRow(state: StateStore, key: string, before: Row | undefined, after: 
 }
 
 /** @returns whether more may be due */
-function forgetDeletions(state: StateStore, nowMs: number, max: number): boolean {
+function forgetDue(scope: StepScope, times: GroupTimes, max: number): boolean {
+  const { state, nowMs } = scope;
   if (DELETIONS.firstMs(state) > nowMs) return false;
   const { entries, hasMore } = DELETIONS.takeDue(state, Math.floor(nowMs), max);
-  // While an erase runs, the key may have a new row.
-  for (const { timeMs, rest: key } of entries) if (rowOf(state, key)?.untilMs === timeMs) state.delete(ROW + key);
+  for (const { timeMs, rest: key } of entries) {
+    // While an erase runs, the key may have a new row.
+    if (rowOf(state, key)?.untilMs === timeMs) state.delete(ROW + key);
+    else if (times.tidy(key)) lookAgainTomorrow(scope, key);
+  }
   return hasMore;
+}
+
+/** A millisecond later than a row of that name that is deleted now, which has an entry of its own. */
+function lookAgainTomorrow({ state, nowMs }: StepScope, group: string): void {
+  state.put(DELETIONS.nameOf(Math.floor(nowMs) + DELETION_MS + 1, group), 0);
 }
 
 function hasErased(state: StateStore): boolean {

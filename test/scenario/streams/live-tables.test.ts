@@ -66,7 +66,7 @@ t('tap sees each value with its key, and passes it on whatever it returns', asyn
 });
 
 for (const [title, kind] of Object.entries({ tumbling: TEN_SECONDS, sliding: SLIDING })) {
-  t(`in a ${title} window, top sorts ties by value, and refuses a negative weight and a huge value`, async () => {
+  t(`in a ${title} window, top sorts ties by value, and refuses a huge value`, async () => {
     const top = {
       by: 'top',
       of: ([value]: [unknown, number]) => value,
@@ -85,7 +85,6 @@ for (const [title, kind] of Object.entries({ tumbling: TEN_SECONDS, sliding: SLI
     const others = [
       [null, 5],
       ['none', null],
-      ['negative', -1],
       ['x'.repeat(30_000), 1],
     ];
     await topology.publish(
@@ -94,10 +93,7 @@ for (const [title, kind] of Object.entries({ tumbling: TEN_SECONDS, sliding: SLI
     );
     await topology.advanceTime('p', timeAt(10));
     assert.equal(topology.events('out').at(-1)?.event.data, tied);
-    assert.match(
-      failures().join('\n'),
-      /top.weight is -1, and may not be negative\n.*top.of has more than 20000 characters/,
-    );
+    assert.match(failures().join('\n'), /^[^\n]*top.of has more than 20000 characters[^\n]*$/);
   });
 }
 
@@ -339,8 +335,8 @@ const REFUSED: readonly (readonly [RegExp, (stream: Stream<number>) => Stream<un
     (s) => s.window(unchecked<typeof TEN_SECONDS>(SLIDING)).reduce(same, 0),
   ],
   [
-    /a: last cannot take a value back. Use \{ by: 'max'/,
-    (s) => s.window(SLIDING).aggregate(unchecked<never>({ a: { by: 'last', of: same } })),
+    /a: collect cannot take a value back. Use \{ by: 'top'/,
+    (s) => s.window(SLIDING).aggregate(unchecked<never>({ a: { by: 'collect', of: same } })),
   ],
   [
     /groupBy: a.by: expected one of count, .* top, found avg/,

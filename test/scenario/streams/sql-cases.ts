@@ -129,13 +129,19 @@ export const SQL_CASES: Readonly<Record<string, SqlCase>> = {
           slowest: { by: 'max', of: (hit) => hit.ms, take: (hit) => hit.path },
           users: { by: 'distinct', of: (hit) => hit.user },
           paths: { by: 'top', of: (hit) => hit.path, max: 3 },
+          gains: { by: 'top', of: (hit) => hit.status, weight: (hit) => (hit.n % 7) - 4, max: 2 },
+          first: { by: 'first', of: (hit) => hit.ms },
+          last: { by: 'last', of: (hit) => hit.path, where: (hit) => hit.status < 500 },
         })
         .map(({ start, end, ...rest }, { time }) => ({ time, ...rest })),
     sql: `WITH moments AS (SELECT site, at, n FROM hits UNION SELECT site, at + 3000, -1 FROM hits)
           SELECT (SELECT json_object('time', m.at, 'key', m.site, 'count', count(*), 'errors', count(*) FILTER (WHERE status >= 500),
             'sum', total(ms), 'mean', avg(ms), 'min', min(ms),
             'slowest', (SELECT path FROM ${IN_SLIDE} AND ms NOT NULL ORDER BY ms DESC, at, path LIMIT 1),
-            'users', count(DISTINCT user), 'paths', ${topOf(IN_SLIDE, 'path', 'count(*)', 3)}) FROM ${IN_SLIDE}) AS result
+            'users', count(DISTINCT user), 'paths', ${topOf(IN_SLIDE, 'path', 'count(*)', 3)},
+            'gains', ${topOf(IN_SLIDE, 'status', 'sum(n % 7 - 4)', 2)},
+            'first', (SELECT ms FROM ${IN_SLIDE} ORDER BY n LIMIT 1),
+            'last', (SELECT path FROM ${IN_SLIDE} AND status < 500 ORDER BY n DESC LIMIT 1)) FROM ${IN_SLIDE}) AS result
           FROM moments m`,
   },
   groupBy: {
@@ -150,12 +156,16 @@ export const SQL_CASES: Readonly<Record<string, SqlCase>> = {
           min: { by: 'min', of: (user) => user.seats },
           max: { by: 'max', of: (user) => user.seats },
           sizes: { by: 'distinct', of: (user) => user.seats },
-          largest: { by: 'top', of: (_, { key }) => key, weight: (user) => Math.abs(user.seats), max: 3 },
+          largest: { by: 'top', of: (_, { key }) => key, weight: (user) => user.seats, max: 3 },
+          first: { by: 'first', of: (_, { key }) => key },
+          last: { by: 'last', of: (user) => user.seats },
         }),
     sql: `WITH users AS (SELECT * FROM changes c WHERE at = (SELECT max(at) FROM changes WHERE user = c.user))
           SELECT json_object('key', plan, 'count', count(*), 'seats', total(seats) FILTER (WHERE seats > 0), 'mean', avg(seats),
             'min', min(seats), 'max', max(seats), 'sizes', count(DISTINCT seats),
-            'largest', ${topOf(IN_PLAN, 'user', 'sum(abs(seats))', 3)}) AS result
+            'largest', ${topOf(IN_PLAN, 'user', 'sum(seats)', 3)},
+            'first', (SELECT user FROM ${IN_PLAN} ORDER BY at LIMIT 1),
+            'last', (SELECT seats FROM ${IN_PLAN} ORDER BY at DESC LIMIT 1)) AS result
           FROM users u WHERE plan NOT NULL GROUP BY plan`,
   },
   lookup: {

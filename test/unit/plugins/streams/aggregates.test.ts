@@ -49,6 +49,7 @@ const ALL = {
   top: TOP,
   sum: { by: 'sum', of: same },
   max: { by: 'max', of: same },
+  last: { by: 'last', of: same },
   all: { by: 'distinct', of: same },
 } as const;
 
@@ -88,7 +89,7 @@ for (const [name, costed] of Object.entries(COSTED)) {
   t(`in ${name}, a value changes and reads as many entries in a group of 100,000 as in one of 100`, () => {
     const small = costIn(100, costed);
     assert.equal(costIn(100_000, costed), small);
-    assert.ok(Number(small.changed) <= 15, JSON.stringify(small));
+    assert.ok(Number(small.changed) <= 17, JSON.stringify(small));
   });
 }
 
