@@ -134,6 +134,7 @@ const OF_OPERATORS = [
   'core/events/notices/join-sides.ts',
   'core/events/operators/event-clock.ts',
   'core/events/operators/moved-entries.ts',
+  'core/events/operators/slots.ts',
   'core/events/operators/state-log.ts',
   'core/events/operators/state-values.ts',
   'core/events/operators/time-index.ts',

@@ -5,6 +5,14 @@ const DEPTH_MAX = 200;
 /** Estimates for V8. A character counts as one byte, so text outside Latin-1 takes up to twice its share. */
 const BYTES = { header: 24, slot: 8, boxed: 16, collectionEntry: 40 };
 
+/** What V8 needs for an entry, besides its value and its key's characters. */
+const ENTRY_BYTES = 136;
+
+/** An estimate of the memory that an entry of a table takes. */
+export function entryBytes(key: string, value: unknown): number {
+  return value === undefined ? 0 : ENTRY_BYTES + key.length + bytesOf(value);
+}
+
 /** An estimate of the memory that a value takes. */
 export function bytesOf(value: unknown): number {
   const bytes = bytesAt(value, 0);
