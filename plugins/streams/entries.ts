@@ -2,14 +2,19 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { adoptEntry } from '../../core/events/operators/moved-entries.ts';
+import { isShared } from '../../core/events/operators/shared-entries.ts';
 import { KINDS, type Kind, kindOf } from './kinds.ts';
 import type { StepEntries } from './step.ts';
 import { partOfState, placeOfEntry } from './step-state.ts';
 
 export const ENTRIES: Required<StepEntries> = {
   keyOfEntry(entry) {
-    const owner = ownerOf(entry);
+    const owner = isShared(entry) ? null : ownerOf(entry);
     return owner?.entries.keyOfEntry(owner.name) ?? null;
+  },
+  splitEntry(entry, table) {
+    const owner = ownerOf(entry);
+    owner?.entries.splitEntry?.(owner.name, owner.partOf(table));
   },
   onErase(entry, table) {
     const owner = ownerOf(entry);

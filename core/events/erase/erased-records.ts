@@ -3,6 +3,7 @@
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { keyText } from '../envelope/kafka-binding.ts';
 import { KeySelection, type SelectedKeys } from '../envelope/key-selection.ts';
+import { isShared, keysIn } from '../operators/shared-entries.ts';
 import { readStateEvent } from '../operators/state-log.ts';
 import { eventIn, type RecordOrigin } from '../records/event-reader.ts';
 import type { RecordView } from '../records/record-view.ts';
@@ -35,6 +36,8 @@ export type TopicContent =
   | {
       readonly type: 'state';
       readonly entries: readonly string[];
+      /** The operators that have erased the keys. Their earlier records that the keys share with others go too. */
+      readonly operators?: readonly string[];
       /** No pipeline has taken the keys' events out of their packs, so other keys still need those. */
       readonly keepsPacks?: boolean;
     };
@@ -87,8 +90,11 @@ export function eventSelector(
     }
     if (stored !== null) return isOfKeys(stored, erased) && select(placeOfKey(keyOfStored(stored) ?? '').key);
     if (entries.has(event.partitionkey ?? '')) return true;
+    const change = readStateEvent(event);
+    if (change !== null && isShared(change.key) && content.operators?.includes(change.operator))
+      return keysIn(change.value).filter((key) => erased.has(key) && select(key)).length > 0;
     // Aborted entries are not listed. No reader ever sees them, so a guess does no harm.
-    const name = isAborted === true ? readStateEvent(event)?.key : undefined;
+    const name = isAborted === true ? change?.key : undefined;
     return name !== undefined && (prefix === undefined ? keys : [prefix]).some((key) => name.includes(key));
   };
 }

@@ -7,6 +7,7 @@
  *
  *     an entry with a key      moves to that key's new partition
  *     an entry without one     is copied to all heirs
+ *     an entry with several    is split first
  *
  * A move that was interrupted can begin again, because an entry arrives and leaves in one step, and a second copy changes nothing.
  */
@@ -14,6 +15,7 @@
 import { partitionOfKey } from '../envelope/partitioner.ts';
 import { CLOCK_ENTRY } from './event-clock.ts';
 import { adoptEntry, type EntryMoves } from './moved-entries.ts';
+import { isShared, keysIn } from './shared-entries.ts';
 import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from './state-log.ts';
 import type { StateTable } from './state-table.ts';
 import type { TimedOperator } from './timed-operator.ts';
@@ -32,6 +34,7 @@ export interface PlacedOperator {
   readonly at: number;
   readonly operator: {
     keyOfEntry?(name: string): string | null;
+    splitEntry?(name: string, state: StateTable): void;
     readonly moves?: EntryMoves | undefined;
     readonly timed?: TimedOperator | undefined;
   };
@@ -60,18 +63,23 @@ export function keyOfPlaced({ operator }: PlacedOperator, name: string): string 
   return operator.keyOfEntry === undefined ? name : (operator.keyOfEntry(name) ?? null);
 }
 
+/** All keys that an entry of the change log has. */
+export function keysOfPlaced(placed: PlacedOperator, { key: name, value }: LoggedChange): readonly string[] {
+  if (placed.operator.splitEntry !== undefined && isShared(name)) return keysIn(value);
+  const key = keyOfPlaced(placed, name);
+  return key === null ? [] : [key];
+}
+
 /**
- * - `copy`: it has no key.
+ * What becomes of a key's entry:
  * - `stay`: its key keeps its partition. So do events without a key, which form the group with the empty name.
  * - `stray`: it is not in its key's partition, so we don't know where the key's events go.
  * - `blocked`: its operator has an obstacle.
  * - A number: its new partition.
  */
-type Fate = 'copy' | 'stay' | 'stray' | 'blocked' | number;
+type Fate = 'stay' | 'stray' | 'blocked' | number;
 
-export function fateOf(placed: PlacedOperator, name: string, partition: number, { from, to }: Growth): Fate {
-  const key = keyOfPlaced(placed, name);
-  if (key === null) return 'copy';
+export function fateOf(placed: PlacedOperator, key: string, partition: number, { from, to }: Growth): Fate {
   if (placed.obstacle !== null) return 'blocked';
   if (key === '') return 'stay';
   if (partitionOfKey(key, from) !== partition) return 'stray';
@@ -99,8 +107,10 @@ export function* movesOutOf(
   const { adopt = adoptEntry, onLeaving } = placed.operator.moves ?? {};
   const outOfOrderMs = placed.operator.timed?.outlook(source)?.outOfOrderMs ?? 0;
   const heirs = heirsOf(partition, growth);
+  yield* splitsIn(placed, source);
   for (const name of namesToMove(partition, placed, source, growth)) {
-    const fate = fateOf(placed, name, partition, growth);
+    const key = keyOfPlaced(placed, name);
+    const fate = key === null ? 'copy' : fateOf(placed, key, partition, growth);
     const hasKey = typeof fate === 'number';
     const targets = hasKey ? [fate] : fate === 'copy' ? heirs : [];
     if (targets.length === 0) yield null;
@@ -113,6 +123,18 @@ export function* movesOutOf(
       }
       yield { hasKey, value };
     }
+  }
+}
+
+/** Each entry that a split changes counts as a step, so that the commit after it comes in time. */
+function* splitsIn({ operator }: PlacedOperator, table: StateTable): Generator<MoveStep | null> {
+  if (operator.splitEntry === undefined) return;
+  for (const name of namesIn(table)) {
+    const [value, before] = [isShared(name) ? table.peek(name) : undefined, table.changedKeys];
+    if (value !== undefined) operator.splitEntry(name, table);
+    const changes = table.changedKeys - before;
+    yield value === undefined ? null : { hasKey: false, value };
+    for (let step = 1; step < changes; step += 1) yield { hasKey: false, value: null };
   }
 }
 
@@ -148,15 +170,22 @@ export class LiveEntries {
   take(change: LoggedChange): void {
     const { partition, operator, key, value } = change;
     const placed = this.#operators.get(operator);
-    if (placed === undefined || !this.#isChosen(placed, change)) return;
+    if (placed === undefined) return;
+    const isChosen = this.#isChosen(placed, change);
+    // The keys of a shared entry are in its value, so an earlier one may have been chosen.
+    if (!isChosen && !isShared(key)) return;
     const id = JSON.stringify([partition, operator, key]);
-    if (value === undefined) this.#live.delete(id);
-    else this.#live.set(id, { placed, change: keepsValue(placed, key) ? change : { ...change, value: null } });
+    if (value === undefined || !isChosen) this.#live.delete(id);
+    else this.#live.set(id, { placed, change: keepsValue(placed, key) ? change : withOnlyKeys(change) });
   }
 
   get all(): readonly { readonly placed: PlacedOperator; readonly change: LoggedChange }[] {
     return [...this.#live.values()];
   }
+}
+
+function withOnlyKeys(change: LoggedChange): LoggedChange {
+  return { ...change, value: isShared(change.key) ? { keys: keysIn(change.value) } : null };
 }
 
 function keepsValue({ operator }: PlacedOperator, name: string): boolean {
@@ -166,6 +195,7 @@ function keepsValue({ operator }: PlacedOperator, name: string): boolean {
 /** Finds the open state that a growth cannot place. Give it the whole change log. */
 export class Obstacles {
   readonly #growth: Growth;
+  readonly #leftBehindBy: readonly number[];
   readonly #unplaced: LiveEntries;
   /** The layouts, and the clocks of their operators. Those show which partitions have had events. */
   readonly #layouts: LiveEntries;
@@ -173,11 +203,8 @@ export class Obstacles {
   /** @param leftBehindBy  the numbers of partitions before the growths that have moved no state. Their strays stay where they are */
   constructor(operators: readonly PlacedOperator[], growth: Growth, leftBehindBy: readonly number[]) {
     this.#growth = growth;
-    this.#unplaced = new LiveEntries(operators, (placed, { key: name, partition }) => {
-      const fate = fateOf(placed, name, partition, growth);
-      if (fate !== 'stray') return fate === 'blocked';
-      return !leftBehindBy.some((count) => partitionOfKey(keyOfPlaced(placed, name) ?? '', count) === partition);
-    });
+    this.#leftBehindBy = leftBehindBy;
+    this.#unplaced = new LiveEntries(operators, (placed, change) => this.#unplacedKeyIn(placed, change) !== undefined);
     this.#layouts = new LiveEntries(operators, (placed, { key }) => key === CLOCK_ENTRY || keepsValue(placed, key));
   }
 
@@ -192,9 +219,18 @@ export class Obstacles {
     if (first === undefined) return this.#disagreement();
     const { placed, change } = first;
     if (placed.obstacle !== null) return `operator ${placed.name} has open state, and ${placed.obstacle}`;
-    const key = JSON.stringify(keyOfPlaced(placed, change.key));
+    const key = JSON.stringify(this.#unplacedKeyIn(placed, change));
     const what = `operator ${placed.name} has open state for key ${key} in partition ${change.partition}, where that key does not belong`;
     return `${what}. Give all producers Kafka's default partitioner. ${UNTIL_CLOSED}`;
+  }
+
+  #unplacedKeyIn(placed: PlacedOperator, change: LoggedChange): string | undefined {
+    const { partition } = change;
+    return keysOfPlaced(placed, change).find((key) => {
+      const fate = fateOf(placed, key, partition, this.#growth);
+      if (fate !== 'stray') return fate === 'blocked';
+      return !this.#leftBehindBy.some((count) => partitionOfKey(key, count) === partition);
+    });
   }
 
   #disagreement(): string | null {

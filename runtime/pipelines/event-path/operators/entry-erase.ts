@@ -6,6 +6,7 @@
 
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { isShared, SPLIT_CHANGES_MAX } from '../../../../core/events/operators/shared-entries.ts';
 import type { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
@@ -45,6 +46,11 @@ export class EntryErase {
       }
       const names = chain.canErase(search.at) ? table.names(search.from, pageMax) : [];
       if (chain.erase(keys, state, { at: search.at, names }) > 0) search.hasFound = true;
+      for (const name of names.filter(isShared)) {
+        // The next call reads this page again.
+        if (state.changedKeys > 0 && state.changedKeys + SPLIT_CHANGES_MAX > changesMax) return true;
+        if (chain.split(keys, state, { at: search.at, name })) search.hasFound = true;
+      }
       if (state.failure !== null) throw state.failure;
       if (names.length < pageMax) Object.assign(search, { at: search.at + 1, from: '' });
       else search.from = `${names.at(-1)}\0`;

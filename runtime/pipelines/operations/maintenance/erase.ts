@@ -357,20 +357,23 @@ export class Erasure {
   }
 
   async #stateContent(topic: string, left: NotErased[]): Promise<TopicContent> {
-    const entries = await this.#operatorEntries(topic, left);
+    const ofOperators = await this.#operatorEntries(topic, left);
     const { intake } = this.#sinks.find((sink) => sink.intake.store.topic.name === topic) ?? {};
     const keepsPacks = intake === undefined || intake.feed.backlog.hasOthers;
     const detail = `topic ${topic} keeps events that were read ahead for tenants or priorities, if it has any: erase again once a handler runs all partitions of its pipeline`;
     if (keepsPacks) left.push({ kind: 'pipeline', detail });
-    return { type: 'state', entries, keepsPacks };
+    return { type: 'state', ...ofOperators, keepsPacks };
   }
 
   /** The entries that the keys have or once had, by their keys in the state topic. */
-  async #operatorEntries(topic: string, left: NotErased[]): Promise<readonly string[]> {
+  async #operatorEntries(
+    topic: string,
+    left: NotErased[],
+  ): Promise<Record<'entries' | 'operators', readonly string[]>> {
     const { running, services } = this.#options;
     const { name = '' } = this.#configs.find(({ storedName }) => stateTopicOf(storedName) === topic) ?? {};
     const keyFinders = running.get(name)?.stages.sink?.sink.keys.entryKeyFinders;
-    if (keyFinders === undefined) return [];
+    if (keyFinders === undefined) return { entries: [], operators: [] };
     const [entries, removed] = [new Set<string>(), new Set<string>()];
     for await (const events of services.topics.get(topic)?.propagator.scan(services.closing) ?? []) {
       for (const event of events) {
@@ -385,7 +388,7 @@ export class Erasure {
     }
     for (const operator of removed)
       left.push({ kind: 'operator', detail: `topic ${topic} keeps the entries of the removed operator ${operator}` });
-    return [...entries];
+    return { entries: [...entries], operators: [...keyFinders.keys()].filter((name) => keyFinders.get(name) !== null) };
   }
 
   /** Replies without a key are the oldest in their topic, so one read finds them. */

@@ -5,6 +5,7 @@ import {
   fateOf,
   type Growth,
   keyOfPlaced,
+  keysOfPlaced,
   LiveEntries,
   Obstacles,
   type PlacedOperator,
@@ -92,10 +93,12 @@ export async function hasEntries(parts: GrowthParts): Promise<boolean> {
 
 /** Describes the open state that a growth has left behind. Null if there is none. */
 export async function splitBy(parts: GrowthParts, growth: Growth): Promise<string | null> {
-  const left = new LiveEntries(placedOperatorsOf(parts), (placed, { key, partition }) => {
-    const fate = fateOf(placed, key, partition, growth);
-    return typeof fate === 'number' || fate === 'blocked';
-  });
+  const left = new LiveEntries(placedOperatorsOf(parts), (placed, change) =>
+    keysOfPlaced(placed, change).some((key) => {
+      const fate = fateOf(placed, key, change.partition, growth);
+      return typeof fate === 'number' || fate === 'blocked';
+    }),
+  );
   await readChanges(parts, left);
   const names = [...new Set(left.all.map(({ placed }) => placed.name))];
   if (names.length === 0) return null;
