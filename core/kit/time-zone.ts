@@ -27,3 +27,19 @@ export function localTimeIn(zone: string): (timeMs: number) => number {
     return sign === '+' ? timeMs + offsetMs : timeMs - offsetMs;
   };
 }
+
+/** No zone is this far from UTC. */
+const DAY_MS = 86_400_000;
+
+/** Undoes `localTimeIn`. A time that the clocks repeat is its first one, and a time that they skip is the moment of the change. */
+export function firstMomentAt(localMs: number, localTime: (timeMs: number) => number): number {
+  let [before, after] = [localMs - DAY_MS, localMs + DAY_MS];
+  const withoutChange = localMs - (localTime(before) - before);
+  if (localTime(withoutChange) === localMs) return withoutChange;
+  while (after - before > 1) {
+    const middle = Math.floor((before + after) / 2);
+    if (localTime(middle) >= localMs) after = middle;
+    else before = middle;
+  }
+  return after;
+}

@@ -45,9 +45,9 @@ const DATES: readonly RegExp[] = [
 ];
 
 const CLOCK =
-  /^(?:t|,? +|:)(?<hour>\d{1,2})(?::?(?<minute>\d\d)(?::?(?<second>\d\d))?)?(?:[.,](?<fraction>\d+))?(?: ?(?<half>[ap])\.?m\.?)?(?: ?(?:z|(?:utc|gmt|ut)?(?<offset>[-+]\d\d(?::?\d\d)?)|utc|gmt|ut))?$/i;
+  /^(?:t|,? +|:)(?<hour>\d{1,2})(?::?(?<minute>\d\d)(?::?(?<second>\d\d))?)?(?:[.,](?<fraction>\d+))?(?: ?(?<half>[ap])\.?m\.?)?(?: ?(?<zone>z|(?:utc|gmt|ut)?(?<offset>[-+]\d\d(?::?\d\d)?)|utc|gmt|ut))?$/i;
 /** XML Schema has dates with an offset. */
-const NO_CLOCK = /^(?:z|(?<offset>[-+]\d\d:\d\d))?$/i;
+const NO_CLOCK = /^(?<zone>z|(?<offset>[-+]\d\d:\d\d))?$/i;
 
 type Parts = Readonly<Record<string, string | undefined>>;
 
@@ -57,6 +57,15 @@ type Parts = Readonly<Record<string, string | undefined>>;
  * @throws RangeError that names the expected format, or the possible interpretations
  */
 export function parseTime(text: string, order?: DateOrder): number {
+  return readTime(text, order).timeMs;
+}
+
+/** Whether `parseTime` has only assumed UTC. @throws RangeError as that does */
+export function lacksZone(text: string): boolean {
+  return !readTime(text, undefined).hasZone;
+}
+
+function readTime(text: string, order: DateOrder | undefined): { readonly timeMs: number; readonly hasZone: boolean } {
   const written = text.length > CHARS_MAX ? '' : tidy(text);
   for (const pattern of DATES) {
     const found = pattern.exec(written);
@@ -64,11 +73,11 @@ export function parseTime(text: string, order?: DateOrder): number {
     const clock = found === null ? null : (NO_CLOCK.exec(rest) ?? CLOCK.exec(rest));
     if (found === null || clock === null) continue;
     const timeMs = dayOf(found.groups ?? {}, text, order) + timeOfDay(clock.groups ?? {});
-    if (timeMs >= OLDEST_MS && timeMs <= NEWEST_MS) return timeMs;
+    if (timeMs >= OLDEST_MS && timeMs <= NEWEST_MS) return { timeMs, hasZone: clock.groups?.zone !== undefined };
   }
   const number = text.length <= CHARS_MAX && /^\s*-?\d+(\.\d+)?\s*$/.test(text) ? Number(text) : 0;
   const timeMs = Math.abs(number) >= UNIX_TIME_MIN ? unixTimeMs(number) : Number.NaN;
-  if (timeMs >= OLDEST_MS && timeMs <= NEWEST_MS) return timeMs;
+  if (timeMs >= OLDEST_MS && timeMs <= NEWEST_MS) return { timeMs, hasZone: true };
   throw new RangeError(`expected a time such as 2024-05-01T10:00:00Z, found ${JSON.stringify(text.slice(0, 80))}`);
 }
 

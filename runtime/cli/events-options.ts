@@ -234,6 +234,7 @@ function declareStateReads(events: Command, run: RunCommand): void {
     .option('--history', 'list the result of each window of KEY, from a keep with historyMs')
     .option('--from <TIME>', 'with --history: only windows that start at TIME or later')
     .option('--to <TIME>', 'with --history: only windows that start before TIME')
+    .option('--timezone <ZONE>', 'with --history: the time zone of a TIME that has none (default: UTC)')
     .option('--reverse', 'with --history: list the latest window first')
     .addHelpText(
       ...examples(

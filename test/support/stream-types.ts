@@ -95,7 +95,7 @@ const listed = await app.stateOf(definePipeline('a', () => [calls.to('a'), calls
 same<typeof listed, number | undefined>(true);
 const unreturned = await app.stateOf(definePipeline('a', () => { calls.keep(); }), 'a');
 same<typeof unreturned, unknown>(true);
-const [hour] = await app.historyOf(site.kept('hours'), 'a', { from: new Date(), to: '2027-01-01', limit: 1, reverse: true });
+const [hour] = await app.historyOf(site.kept('hours'), 'a', { from: new Date(), to: '2027-01-01', timezone: 'Asia/Tokyo', limit: 1, reverse: true });
 hour?.n.toFixed(hour.start.length);
 const [count, user, own] = [await app.stateOf(site.kept('counts'), 'a'), await app.stateOf(site.kept('users'), 'a'), await app.stateOf(site, 'a')];
 same<[typeof count, typeof user, typeof own], [number | undefined, string | undefined, boolean | undefined]>(true);

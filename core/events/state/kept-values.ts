@@ -43,6 +43,8 @@ export interface KeptTableOutline {
   /** '' for the unnamed one. */
   readonly name: string;
   readonly hasHistory: boolean;
+  /** Only for a history of days or months that are not in UTC. Null if each value brings its zone. */
+  readonly timezone?: string | null;
 }
 
 /** By the names of the entries. */

@@ -6,6 +6,7 @@ import { NOT_PENDING } from '../../../core/events/operators/timed-operator.ts';
 import {
   EXPIRY_RANK,
   type HistoryChange,
+  type KeptTableOutline,
   type KeptValue,
   mayBeTooLarge,
   NO_RANK,
@@ -48,7 +49,7 @@ export const keep = {
     const history = historyMs === null ? null : new History(historyMs, hasSessions(origin));
     return {
       name,
-      table: { name: name ?? '', hasHistory: history !== null },
+      table: { name: name ?? '', hasHistory: history !== null, ...(history !== null && zoneOf(origin)) },
       hasState: ttlMs !== null || history !== null,
       create: (setup) => keepStep(name ?? '', ttlMs === null ? null : new KeyTable(ttlMs), history, setup),
     };
@@ -63,6 +64,12 @@ function hasSessions(origin: Origin | undefined): boolean {
   throw new TypeError(
     `historyMs needs the results of a window, found those of ${origin?.kind}. Only map, filter and tap may stand in between`,
   );
+}
+
+function zoneOf(window: Origin | undefined): Pick<KeptTableOutline, 'timezone'> {
+  const { days, months } = objectIn(window?.args[0], 'the kind');
+  const { timezone = 'UTC' } = objectIn(days ?? months ?? {}, 'the kind');
+  return timezone === 'UTC' ? {} : { timezone: typeof timezone === 'string' ? timezone : null };
 }
 
 function keepStep(table: string, times: KeyTable | null, history: History | null, setup: StepSetup): Step {

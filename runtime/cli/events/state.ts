@@ -26,6 +26,7 @@ interface KeyFlags extends AskFlags {
   readonly history?: boolean;
   readonly from?: string;
   readonly to?: string;
+  readonly timezone?: string;
   readonly limit: number;
 }
 
@@ -79,17 +80,19 @@ async function exportEntries(
 }
 
 export async function printState(pipeline: string, key: string | undefined, flags: KeyFlags): Promise<number> {
-  if ([flags.history, flags.from, flags.to, flags.reverse].some((flag) => flag !== undefined))
+  if ([flags.history, flags.from, flags.to, flags.timezone, flags.reverse].some((flag) => flag !== undefined))
     return await printHistory(pipeline, key, flags);
   return key === undefined ? await printStates(pipeline, flags) : await printKey(pipeline, key, flags);
 }
 
 async function printHistory(pipeline: string, key: string | undefined, flags: KeyFlags): Promise<number> {
-  const { history, from, to, reverse, limit } = flags;
+  const { history, from, to, timezone, reverse, limit } = flags;
   return await asking(flags.clientPort, async (client) => {
     if (!history || key === undefined || hasSelection(flags))
-      throw new UsageError('a history needs KEY and --history, and takes only --from, --to, --reverse and --limit');
-    const request = { pipeline, key, from, to, reverse };
+      throw new UsageError(
+        'a history needs KEY and --history, and takes only --from, --to, --timezone, --reverse and --limit',
+      );
+    const request = { pipeline, key, from, to, timezone, reverse };
     const pages = listPages(
       (page) => perform(client, 'historyOf', { ...request, after: page.after, limit: page.limit }),
       { limit: limit + 1 },

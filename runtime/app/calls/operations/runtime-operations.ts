@@ -48,7 +48,7 @@ import type { RedriveOptions } from '../../../pipelines/event-path/dead-letters/
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { MapIndex, PauseOptions } from '../../../pipelines/running/lifecycle/pauses.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
-import { boundOf, type HistoryOptions } from './history-options.ts';
+import { boundsToSend, type HistoryOptions } from './history-options.ts';
 import { stateUpdatesOf } from './state-updates.ts';
 import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from './table.ts';
@@ -217,7 +217,7 @@ export abstract class Operations {
   /**
    * Returns a key's results of each window, in the order of their starts, from a `keep` with `historyMs`. It reads one page at a time,
    * so a long list is not a snapshot.
-   * @throws RangeError for an unknown pipeline or table, or one without `historyMs`; TypeError for an invalid time
+   * @throws RangeError for an unknown pipeline or table, or one without `historyMs`; TypeError for an invalid time or time zone
    *
    * @example
    * import { definePipeline } from 'threadkeeper/streams';
@@ -240,8 +240,8 @@ export abstract class Operations {
     key: string,
     options: HistoryOptions = {},
   ): Promise<Value[]> {
-    const { from, to, reverse, limit } = options;
-    const request = { pipeline: pipelineName(kept), key, from: boundOf(from, 'from'), to: boundOf(to, 'to'), reverse };
+    const { from, to, timezone, reverse, limit } = options;
+    const request = { pipeline: pipelineName(kept), key, ...boundsToSend({ from, to, timezone }), reverse };
     const pages = listPages((page) => this.perform('historyOf', { ...request, after: page.after, limit: page.limit }), {
       limit,
     });

@@ -29,7 +29,7 @@ import { observeLater } from '../../../kit/observe-later.ts';
 import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalOptions, RunOwners, RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
-import { boundOf } from './history-options.ts';
+import { boundsOf } from './history-options.ts';
 import {
   change,
   type Feed,
@@ -180,14 +180,13 @@ const operations = {
       key,
       from: maybe(json()),
       to: maybe(json()),
+      timezone: maybe(text()),
       after: page.after,
       limit: page.limit,
       reverse: maybe(flag(false)),
     },
-    ({ pipeline, key, from, to, after, ...options }, { pipelines }) => {
-      const range = { from: boundOf(from, 'from'), before: boundOf(to, 'to'), after: after ?? undefined };
-      return pipelines.keys.historyOf(pipeline, key, { ...options, ...range });
-    },
+    ({ from, to, timezone, after, ...request }, { pipelines }) =>
+      pipelines.keys.historyOf({ ...request, ...boundsOf({ from, to, timezone }), after: after ?? undefined }),
   ),
 
   peek: returningCopy(

@@ -5,7 +5,7 @@
 
 import type { Observable } from 'rxjs';
 import type { Decided, DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
-import type { EntriesRange, EntryPage } from '../../../../core/events/entries/stored-entries.ts';
+import type { EntryPage } from '../../../../core/events/entries/stored-entries.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../core/events/results/key-tasks.ts';
@@ -33,6 +33,7 @@ import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import { type CatchUpOptions, catchUp, type Offsets, ownOffsets, type Reach, reachedOffsets } from './catch-up.ts';
 import { commandRuns } from './command-runs.ts';
+import { Histories, type HistoryRequest } from './histories.ts';
 import { ownerOfKey, ownersUnlessOwn } from './key-owners.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
 import { Removal, type RemovalOptions, type RemovalPage, type RunsToRemove } from './removal.ts';
@@ -47,6 +48,7 @@ export class KeyOperations {
   readonly #running: RunningPipelines;
   /** By intake. */
   readonly #setters = new WeakMap<object, StateSetter>();
+  #histories: Histories | undefined;
 
   constructor(running: RunningPipelines) {
     this.#running = running;
@@ -72,10 +74,9 @@ export class KeyOperations {
   }
 
   /** One page of `Runtime.historyOf`. */
-  async historyOf(name: string, key: string, range: EntriesRange & { limit: number }): Promise<EntryPage<unknown>> {
-    const table = this.tableOf(name);
-    if (table.outline?.hasHistory) return await table.entriesOf(key, range);
-    throw new RangeError(`${name} has no history: that needs a keep with historyMs, behind a window`);
+  async historyOf(request: HistoryRequest): Promise<EntryPage<unknown>> {
+    this.#histories ??= new Histories((text) => this.#running.services.seams.log.warn(text));
+    return await this.#histories.pageOf(this.tableOf(request.pipeline), request);
   }
 
   /** See `Runtime.countStates`. */
