@@ -19,7 +19,7 @@ export function currentComparison(found: Comparison, config: Config): Comparison
   const converted = oldKeepNamesOf(config);
   return {
     ...found,
-    problems: found.problems.filter(({ expected }) => !expected.includes(NEEDS_NEWER)),
+    problems: found.problems.filter(({ expected }) => !NEEDS_NEWER.test(expected)),
     mismatches: found.mismatches.filter(({ pipeline }) => !converted.includes(pipeline)),
   };
 }

@@ -10,6 +10,10 @@
  * on Kafka with several partitions. Format 14 would miss the entries of both. Format 16 stores a definition as one pipeline, and format 15
  * would miss its kept values, and merge its inputs again.
  *
+ * Format 17 adds groups of waiting values to a definition's steps, which format 16 would miss. Single values keep their form, so nothing is
+ * converted. It also reserves two things in the list of steps (step-state.ts): a step may have a note of when it was added, and any number
+ * of steps may get new generations in one commit. Format 16 follows the generations, and drops the notes, so a step without one is old.
+ *
  * A start by itself never writes a later format than 13, so that an upgrade can be rolled back (E122). A later one is for the feature that needs it
  * to write, just before its first record: see "Change what is stored" in docs/contributing.md.
  */
@@ -18,7 +22,7 @@ import { wholeNumber } from '../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../core/events/topics/names.ts';
 
 /** The latest format that this release can open. */
-export const READABLE_FORMAT = 16;
+export const READABLE_FORMAT = 17;
 /** Of an app that runs a definition on a durable topic: see streams/converter.ts. */
 export const DEFINITIONS_FORMAT = 16;
 /** What a worker's start writes. It does not rise with `READABLE_FORMAT`. */

@@ -8,6 +8,8 @@
  *
  * A data directory gets the format once no older process shares it. An external ensemble never does: its older web processes cannot be
  * seen, and would stop finding workers. In both cases, guarded-names.ts refuses older workers instead.
+ *
+ * Format 17 locks out release 0.1.3 in the same way. It converts nothing, so the definition runs beside such workers until they have left.
  */
 
 import type { Remark } from '../../../core/events/notices/remarks.ts';
@@ -25,12 +27,13 @@ import type { Converter, PendingConversion } from '../../pipelines/running/lifec
 import { joinGroup, logsFor, makeStages } from '../../pipelines/running/lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../pipelines/running/lifecycle/pipeline.ts';
 import type { RunningPipelines } from '../../pipelines/running/lifecycle/running-pipelines.ts';
-import { guardNameOf } from '../app/guarded-names.ts';
+import { guardedFormatOf } from '../app/guarded-names.ts';
+import type { FormatRequest } from '../app/raise-format.ts';
 import { DEFINITIONS_FORMAT } from '../events/data-format.ts';
 import { LETTERS_STEP } from './kept-letters.ts';
 import { BACKLOG_STEP, TIMELINE_STEP, VALUES_STEP } from './kept-values.ts';
 import { OldKeepStore, oldKeepEntryOf } from './old-keep.ts';
-import { FENCE_STEP, guardNames, olderWorkersOf } from './older-workers.ts';
+import { FENCE_STEP, guardNames, lockOutWorkers, olderWorkersOf } from './older-workers.ts';
 import { Claim, progressPath, readProgress } from './progress.ts';
 import type { ConversionStep, StoredDefinition } from './step.ts';
 
@@ -74,8 +77,8 @@ export class DefinitionConverter implements Converter {
   /** Both by stored name. `services.conversions` has the same entries as the first. */
   readonly #pending = new Map<string, Pending>();
   readonly #finishing = new Map<string, Promise<void>>();
-  /** For the definitions that this process has waited for on an external ensemble: the older workers that have them nevertheless. */
-  readonly #returned = new Map<string, readonly string[]>();
+  /** For the definitions that have got a format on an external ensemble: the older workers that have them nevertheless. */
+  readonly #returned = new Map<string, { readonly format: number; readonly older: readonly string[] }>();
   readonly #logNotices: () => void;
 
   constructor(running: RunningPipelines, host: ConverterHost) {
@@ -112,6 +115,20 @@ export class DefinitionConverter implements Converter {
     });
   }
 
+  async raise(storedName: string, request: FormatRequest): Promise<void> {
+    const { format, feature } = request;
+    const checked = this.#checkedOf(storedName);
+    if (checked === undefined) throw new Error('a reload is changing the definition');
+    if (this.#running.services.sharing === null) {
+      if (!(await this.#tryToRaise(request))) await guardNames(storedName, this.#host.znodes, format);
+      return;
+    }
+    const { stored } = await this.#look(checked);
+    if (await lockOutWorkers(stored, request))
+      stored.services.seams.log.info(`${feature} has raised its data format to ${format}, so older workers refuse it`);
+    this.#returned.set(storedName, { format, older: [] });
+  }
+
   async close(): Promise<void> {
     await Promise.all([...Array.from(this.#pending.values(), (one) => one.converting), ...this.#finishing.values()]);
     for (const { oldKeep } of this.#pending.values()) await oldKeep?.close('keep');
@@ -133,7 +150,7 @@ export class DefinitionConverter implements Converter {
     const { znodes } = this.#host;
     const progress = await readProgress(config.storedName, znodes);
     const { entries, format, guards } = await readCatalog(znodes);
-    const isCurrent = format >= DEFINITIONS_FORMAT || guards.has(guardNameOf(config.storedName));
+    const isCurrent = format >= DEFINITIONS_FORMAT || guardedFormatOf(config.storedName, guards) !== undefined;
     const services = logsFor(config.name, this.#running.nextServices());
     const topics = await this.#host.topics();
     const stored = { checked, config, services, znodes, topics, entries, isCurrent, hasBegun: progress !== null };
@@ -149,9 +166,11 @@ export class DefinitionConverter implements Converter {
     return services.sharing !== null;
   }
 
-  async #tryToRaise(): Promise<boolean> {
+  async #tryToRaise(
+    request: FormatRequest = { format: DEFINITIONS_FORMAT, feature: 'definePipeline' },
+  ): Promise<boolean> {
     try {
-      await this.#running.services.raiseFormat({ format: DEFINITIONS_FORMAT, feature: 'definePipeline' });
+      await this.#running.services.raiseFormat(request);
       return true;
     } catch (error) {
       if (hasCode(error, 'WORKER_TOO_OLD')) return false;
@@ -177,7 +196,8 @@ export class DefinitionConverter implements Converter {
       while (!(await this.#convert(storedName, pending))) await seams.clock.wait(LOOK_MS, signal);
       const pipeline = await this.#running.lock.run('a conversion', () => this.#resume(storedName));
       if (pipeline === null) return await pending.oldKeep?.close('keep');
-      if (this.#running.services.sharing !== null) this.#returned.set(storedName, []);
+      if (this.#running.services.sharing !== null)
+        this.#returned.set(storedName, { format: DEFINITIONS_FORMAT, older: [] });
       onResumed(pipeline);
       this.#host.onConverted();
       this.#finishSoon(storedName, pending.oldKeep);
@@ -298,15 +318,15 @@ export class DefinitionConverter implements Converter {
 
   /** One that was only frozen can take no event, but its group still gives it partitions. */
   async #findReturned(): Promise<void> {
-    for (const storedName of this.#returned.keys()) {
+    for (const [storedName, { format }] of this.#returned) {
       const config = this.#checkedOf(storedName)?.config;
       if (config === undefined) this.#returned.delete(storedName);
-      else this.#returned.set(storedName, await olderWorkersOf(config, this.#host.znodes));
+      else this.#returned.set(storedName, { format, older: await olderWorkersOf(config, this.#host.znodes, format) });
     }
   }
 
   *#remarks(): Iterable<Remark> {
-    for (const [storedName, older] of this.#returned) {
+    for (const [storedName, { older }] of this.#returned) {
       const pipeline = this.#checkedOf(storedName)?.config.name;
       const detail = `workers of an older release have come back, and hold up the partitions that they get: ${older.join(', ')}`;
       if (pipeline !== undefined && older.length > 0) yield { code: 'older-workers', pipeline, detail };

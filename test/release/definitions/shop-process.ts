@@ -15,6 +15,10 @@ export interface ShopOptions extends Omit<AppOptions, 'config'> {
   readonly names?: Partial<Record<Table, string>>;
   /** It kills itself when a conversion begins any other step than these. Default: it survives all. */
   readonly survives?: readonly string[];
+  /** It kills itself when it logs this. */
+  readonly killedAt?: string;
+  /** Default: the shop. */
+  readonly app?: 'shop' | 'waiting';
 }
 
 interface Response {

@@ -4,20 +4,26 @@ import { writeSync } from 'node:fs';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { importEntry } from '../../support/releases.ts';
 import { definitionsOf } from './shop.ts';
+import { waitingDefinitionsOf } from './waiting.ts';
 
 const [root = '', json = ''] = process.argv.slice(2);
-const { names, survives, ...options } = JSON.parse(json);
+const { names, survives, killedAt, app: which = 'shop', ...options } = JSON.parse(json);
 const { defineApp } = await importEntry<typeof import('threadkeeper')>(root, '.');
 
 function log(level: string, text: string): void {
   console.log(`${level} ${text}`);
   const step = /(?<=is being converted: ).*|topic \S+\.merged is deleted/.exec(text)?.[0];
-  if (step === undefined || survives === undefined || survives.includes(step)) return;
+  if (step !== undefined && survives !== undefined && !survives.includes(step)) killAt(step);
+  if (killedAt !== undefined && text.includes(killedAt)) killAt(killedAt);
+}
+
+function killAt(step: string): void {
   writeSync(1, `killed at ${step}\n`);
   process.kill(process.pid, 'SIGKILL');
 }
 
-const app = defineApp({ handlers: await definitionsOf(root, names), signals: false, env: {}, log, ...options });
+const handlers = which === 'shop' ? await definitionsOf(root, names) : await waitingDefinitionsOf(root);
+const app = defineApp({ handlers, signals: false, env: {}, log, ...options });
 
 process.on('message', ({ id, call, args }: { id: number; call: string; args: unknown[] }) => {
   Promise.resolve(Reflect.get(app, call).apply(app, args)).then(

@@ -6,7 +6,7 @@ import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-z
 import { type Report, readSetting } from '../../../../core/kit/config-problems.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { flag, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
-import { guardNameOf, isGuardName, withHiddenNames, withRealNames } from '../../../compat/app/guarded-names.ts';
+import { guardedFormatOf, isGuardName, withHiddenNames, withRealNames } from '../../../compat/app/guarded-names.ts';
 import { fromHistory } from '../../../compat/app/old-history.ts';
 import { checkFormat, FORMAT_NAME, formatAmong } from '../../../compat/events/data-format.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
@@ -67,7 +67,8 @@ export async function writeCatalog(
 ): Promise<boolean> {
   const ops = changes.flatMap(({ before, after }) => {
     const [path, version] = [`${CATALOG_PATH}/${after.storedName}`, versions.get(after.storedName)];
-    const data = jsonBytes({ ...(guards.has(guardNameOf(after.storedName)) ? withHiddenNames(after) : after) });
+    const guarded = guardedFormatOf(after.storedName, guards);
+    const data = jsonBytes({ ...(guarded === undefined ? after : withHiddenNames(after, guarded)) });
     if (version === undefined) return { type: 'create', path, data } as const;
     return isSame(before, after) ? [] : ({ type: 'set', path, data, version } as const);
   });

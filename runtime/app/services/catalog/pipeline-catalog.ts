@@ -34,7 +34,7 @@ import {
 } from '../../../../core/events/task-requests/forgotten.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
-import { guardNameOf } from '../../../compat/app/guarded-names.ts';
+import { guardNamesOf } from '../../../compat/app/guarded-names.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
 import { oldKeepNamesOf } from '../../../compat/app/older-comparison.ts';
 import type { FormatRequest } from '../../../compat/app/raise-format.ts';
@@ -531,7 +531,7 @@ export class PipelineCatalog implements CatalogAccess {
     const pauses = new Pauses({ ...this.#options, time: this.#options.seams });
     await pauses.load();
     await pauses.change(storedName, false);
-    for (const child of [...[name, ...formerNames].map(guardNameOf), storedName])
+    for (const child of [...[name, ...formerNames].flatMap(guardNamesOf), storedName])
       await znodes.removeTree(`${CATALOG_PATH}/${child}`);
   }
 

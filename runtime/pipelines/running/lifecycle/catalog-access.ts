@@ -39,6 +39,8 @@ export interface Converter {
    * @returns what a start should wait for. That needs the lock, takes a few seconds at most, and never rejects
    */
   start(onResumed: (pipeline: Pipeline) => void): Promise<readonly Promise<void>[]>;
+  /** Gives one running definition a later format. @throws as `RaiseFormat` */
+  raise(storedName: string, request: Parameters<RaiseFormat>[0]): Promise<void>;
   /** Resolves once it has noticed the stop. */
   close(): Promise<void>;
 }

@@ -5,6 +5,7 @@
  * what it got, even if a later pipeline fails. Source and sink are made separately, because a reload can replace each alone.
  */
 
+import { GROUPS_FORMAT } from '../../../../core/compat/formats.ts';
 import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
@@ -663,7 +664,11 @@ function makeStore(
     services,
   );
   const { storeDirectory: directory, sharing, topics, seams } = services;
-  const format = new FormatGate(services.raiseFormat, seams);
+  const format = new FormatGate(
+    (request) =>
+      services.raiseFormat(request.format === GROUPS_FORMAT ? { ...request, definition: pipeline } : request),
+    seams,
+  );
   return new PipelineStore({ pipeline, kind, topic, format, directory, isShared: sharing !== null, topics, seams });
 }
 

@@ -55,7 +55,8 @@ export interface StepsOrigin {
 export interface AppFacts {
   readonly mixedBy: string | null;
   readonly writtenInputs: readonly string[];
-  readonly hasNewFormat: boolean;
+  /** The data formats that the steps may write. Null: any. */
+  readonly formats: readonly number[] | null;
   readonly isKeepTopicRead: boolean;
   /** Whether the store of keys is in memory, and may have no room. */
   readonly checksRoom: boolean;

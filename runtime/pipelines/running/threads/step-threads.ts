@@ -143,7 +143,7 @@ class DefinitionThreads implements StepThreads {
     return {
       mixedBy: context.mixedBy?.() ?? null,
       writtenInputs: inputsOf(checked.config).filter((input) => context.isWritten?.(input)),
-      hasNewFormat: context.newFormat === undefined || format?.isRaised === true,
+      formats: context.newFormat === undefined ? null : (format?.raised ?? []),
       isKeepTopicRead: this.#services.keepTopics.names.has(this.#keepTopic ?? ''),
       checksRoom: !mirror.isOnDisk,
       recordsMax: topic.batchMax,
