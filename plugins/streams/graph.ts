@@ -205,6 +205,14 @@ export function passesRowsOn({ nodes, sources }: Graph, node: Node): boolean {
   return isTable(nodes, node.at) && sources.some((source) => source.isTable && earlier.includes(source.at));
 }
 
+/** Whether the topic is only a table, and its rows reach their `lookup` through `groupBy`. */
+export function isGroupedTable({ nodes, sources }: Graph, topic: string): boolean {
+  const readers = sources.filter(({ plan }) => plan.topic === topic);
+  const groups = nodes.filter(({ kind, at }) => kind === 'groupBy' && isTable(nodes, at));
+  const earlier = groups.flatMap((node) => before(nodes, node).map(({ at }) => at));
+  return readers.every((source) => source.isTable) && readers.some(({ at }) => earlier.includes(at));
+}
+
 function onlyFillsRows(nodes: readonly Node[], source: number): boolean {
   const reached = new Set([source]);
   for (const position of reached) {

@@ -1,11 +1,12 @@
 /** Tells the runtime how to put the inputs of a definition in order. It passes their events on as they are. */
 
 import { type CloudEvent, type Generator, NonRetryableError, type StepRecipe } from 'threadkeeper/plugin';
-import type { Graph, Source } from './graph.ts';
+import { type Graph, isGroupedTable, type Source } from './graph.ts';
 import { timeTextOf } from './item.ts';
 import type { SourcePlan } from './steps/from.ts';
 
-export function inputsRecipe({ inputs, tables, sources, clock }: Graph): StepRecipe<Generator> {
+export function inputsRecipe(graph: Graph): StepRecipe<Generator> {
+  const { inputs, tables, sources, clock } = graph;
   const plans = inputs.map((topic) => (sources.find(({ plan }) => plan.topic === topic) as Source).plan);
   const merges = plans.map(({ topic, hasOwnTime }) => {
     return { topic, key: null, time: hasOwnTime ? 'time' : null, isTable: tables.includes(topic) };
@@ -21,6 +22,7 @@ export function inputsRecipe({ inputs, tables, sources, clock }: Graph): StepRec
         return {
           topic: plan.topic,
           isTable: tables.includes(plan.topic),
+          aheadMs: isGroupedTable(graph, plan.topic) ? clock?.aheadMs : undefined,
           convert: (event: CloudEvent) => event,
           timeOf: plan.hasOwnTime ? timeOf : undefined,
           isReadable: plan.hasSchema ? (event: CloudEvent) => timeOf(event) !== null : undefined,

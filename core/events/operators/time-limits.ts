@@ -22,6 +22,8 @@ export interface TimeLimits {
   storedMs: number | null;
   /** In a reprocess: the silence after the event at hand has begun at this time. Null if it begins now. */
   arrivedMs: number | null;
+  /** For a definition that merges: the `storedMs` of the latest event's `Origin`. No clock goes by it. */
+  inputStoredMs: number | null;
 }
 
 export function noLimits(): TimeLimits {
@@ -34,6 +36,7 @@ export function noLimits(): TimeLimits {
     advancedMs: -Infinity,
     storedMs: null,
     arrivedMs: null,
+    inputStoredMs: null,
   };
 }
 

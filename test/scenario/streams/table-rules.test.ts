@@ -314,6 +314,19 @@ t('a row from the future raises the time of only the groups that it touches, als
   assert.equal([valuesIn(kit), totalsIn(kit)], [[100, 200], THEIR_TOTALS]);
 });
 
+for (const [when, pauseMs] of Object.entries({ before: 0, after: 3_600_000 })) {
+  t(`it holds up no other row in a backlog that is read ${when} its time`, async () => {
+    const kit = await simulate(credit);
+    await kit.pause('p');
+    await kit.publish(orders, [order(1, 'a', 'ada'), order(1800, 'odd', 'bob'), order(3, 'b', 'ada')]);
+    await kit.publish('checks', [at(2, 'ada', 0), at(5, 'ada', 0)]);
+    await kit.advance(pauseMs);
+    await kit.resume('p');
+    assert.equal(valuesIn(kit), [100, 200]);
+    assert.equal(totalsIn(kit), ['1 ada 100', '1800 bob 100', '3 ada 200']);
+  });
+}
+
 t('a row within aheadMs raises the time of all groups, and a group that has become empty keeps its own', async () => {
   const kit = await simulate(credit);
   await kit.publish(orders, [order(120, 'a', 'ada'), order(2, 'b', 'eve'), order(7200, 'a', 'bob')]);
