@@ -121,14 +121,14 @@ function drawDefinition(dice: Prng, name: string, { isModern, isKilled, hasThrea
       mayExpire: !(isKilled && number === 1),
     };
     const eventsOf = (input: Input) =>
-      drawEvents(dice, { ...input, ...shared, isInOrder: rowTopics.includes(input.topic) }, round);
+      drawEvents(dice, { ...input, ...shared, isInOrder: idles || rowTopics.includes(input.topic) }, round);
     return Object.fromEntries(inputs.map((input) => [input.topic, eventsOf(input)]));
   });
   const tables = kept.map((one) => ({ name: one.name ? `${name}/${one.name}` : name, hasHistory: 'historyMs' in one }));
   const threadCount = () => (hasThreads ? dice.pick([0, 1, 2, 2]) : 0);
   const threads = [threadCount(), threadCount()] as const;
   const definition = { name, unitMs, size, threads, inputs, steps, settings, tables, isMerged, isSpread, blocks };
-  const story = idles ? idleStory(rounds) : drawStory(dice, { ...definition, hasClock }, rounds);
+  const story = idles ? idleStory(rounds) : drawStory(dice, { ...definition, hasClock, isKilled }, rounds);
   return { ...definition, ...story, settings: story.backlog?.isBegun ? withoutLettersTopic(settings) : settings };
 }
 
@@ -174,7 +174,7 @@ function drawSettings(dice: Prng, name: string, keeps: boolean): Definition['set
 }
 
 type Story = Pick<Definition, 'moves' | 'backlog'>;
-type Cast = Omit<Definition, keyof Story> & { readonly hasClock: boolean };
+type Cast = Omit<Definition, keyof Story> & { readonly hasClock: boolean; readonly isKilled: boolean };
 
 function drawStory(dice: Prng, cast: Cast, rounds: readonly Events[]): Story {
   const { inputs, isMerged, unitMs, hasClock } = cast;
@@ -187,10 +187,18 @@ function drawStory(dice: Prng, cast: Cast, rounds: readonly Events[]): Story {
   const between = (round: number) => drawMove(dice, cast, START_MS + round * ROUND_UNITS * unitMs);
   const backlog = dice.chance(0.7) ? { events: rounds[1] ?? {}, isBegun: cast.blocks || dice.chance(0.5) } : null;
   const end: Move = hasClock ? { type: 'advanceTime', timeMs: START_MS + 200 * unitMs } : { type: 'nothing' };
+  const afterwards = between(2);
+  // After a kill, the list from which it picks may lack the last letters.
+  const isUnsure = afterwards.type === 'redrive' && cast.isKilled && backlog?.isBegun === true;
   return {
     moves: [
       [publish(0), between(1), between(1)],
-      [backlog === null ? publish(1) : { type: 'resume' }, between(2), publish(2), end],
+      [
+        backlog === null ? publish(1) : { type: 'resume' },
+        isUnsure ? { type: 'nothing' } : afterwards,
+        publish(2),
+        end,
+      ],
     ],
     backlog,
   };
@@ -206,7 +214,10 @@ function drawMove(dice: Prng, { tables, hasClock, isSpread, unitMs }: Cast, nowM
   return dice.pick([redrive, redrive, ...sets, ...(hasClock ? [advance] : [])]);
 }
 
-/** Idle time would make later events late, or not, by the machine's speed. So it gets all its events in one call. */
+/**
+ * Idle time would make later events late, or not, by the machine's speed. So it gets all its events in one call. They are in order,
+ * because with `idleMs`, the end of a batch can decide whether a timer goes before a late value.
+ */
 function idleStory(rounds: readonly Events[]): Story {
   const [topic = ''] = Object.keys(rounds[0] ?? {});
   const events = { [topic]: rounds.flatMap((round) => round[topic] ?? []) };

@@ -34,6 +34,7 @@ export async function playHalf(
   const all = plan.definitions.map((one, at) => ({ ...one, setting: cast.settings[at] as Setting }));
   for (const one of all) one.setting.isBroken = !one.blocks;
   const app = appOf(build, all, cast, folder);
+  const unlisted = all.filter(({ backlog }) => plan.isKilled && half === 1 && backlog?.isBegun);
   const seen: Observation[] = [];
   try {
     await app.start();
@@ -55,14 +56,24 @@ export async function playHalf(
       await markOutputs(app, first + at);
     }
     const last = first + MOVES[half] - 1;
-    for (const one of all) seen.push(...(await readLetters(app, one, last)));
+    for (const one of all) if (!unlisted.includes(one)) seen.push(...(await readLetters(app, one, last)));
     if (half === 0) await leaveBacklogs(app, all);
     else seen.push(...(await readOutputs(app, all, last)));
     cast.beforeStop?.(seen);
   } finally {
     await app.stop();
   }
-  return seen;
+  return unlisted.length === 0 ? seen : [...seen, ...(await lettersAtStart(appOf(build, all, cast, folder), unlisted))];
+}
+
+/** After a kill, `deadLetters` may lack those of the last commit. The next start lists them. */
+async function lettersAtStart(app: App, definitions: readonly Definition[]): Promise<Observation[]> {
+  try {
+    await app.start();
+    return (await Promise.all(definitions.map((one) => readLetters(app, one, MOVES[0] + MOVES[1])))).flat();
+  } finally {
+    await app.stop();
+  }
 }
 
 /** Counts begin again at a start. A stop may come at any point of a backlog, and a kill also before an expired event is settled. */
