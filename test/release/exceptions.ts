@@ -1,6 +1,7 @@
 /** The one list of expected differences from each release. */
 
 import type { Version } from '../support/releases.ts';
+import { BACKLOG } from './behaviour/programs/lags.ts';
 import type { ProgramName } from './behaviour/programs.ts';
 import type { Lines } from './behaviour/trace.ts';
 import type { LiveName } from './promptness/programs.ts';
@@ -40,6 +41,12 @@ const WITH_SHARED_INDEX = [
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
 export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction | IntendedDelay)[]>> = {
   '0.1.3': [
+    {
+      program: 'lags',
+      reason: 'a corrected wrong result: the lag of a definition that merges has the events that its steps have taken',
+      correct: (lines) =>
+        lines.map((line) => line.replace(/^(stopped-merging \w+ lag in the metrics) 0$/, `$1 ${BACKLOG}`)),
+    },
     {
       what: 'scenario/streams/live-tables: in a sliding window, top sorts ties by value, and refuses a negative weight and a huge value',
       reason: 'a corrected wrong result: a negative weight counts in a sliding window',

@@ -1,4 +1,4 @@
-/** The comparisons can fail: they find what 0.1.0 broke in programs of the build before it, and the windows that 0.1.2 held up. */
+/** The comparisons can fail: they find what 0.1.0 broke in programs of the build before it, and what 0.1.2 and 0.1.3 broke. */
 
 import { builtRelease, builtUnnumbered, RELEASES } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -44,6 +44,18 @@ t('it finds the windows that wait for a handler whose one event had the current 
 
 t('it finds the windows that wait for an open join, but only those that filter its result out', async () => {
   assert.equal(await delayedReadersOf('beside-open-join'), ['filtered', 'filtered-join']);
+});
+
+t('it finds the lag that 0.1.3 hid, and the group that it lacked on Kafka', async () => {
+  const builds = new Comparison(await builtRelease(RELEASES['0.1.2']), await builtRelease(RELEASES['0.1.3']));
+  const differences = await builds.differencesIn({ program: 'lags', seed: 1 }).finally(() => builds.close());
+  const seen = differences.flatMap(({ after }) => after);
+  assert.ok(seen.includes('stopped-merging log lag in the metrics 0'), seen.join());
+  assert.ok(seen.includes('paused-merging Kafka group missing'), seen.join());
+  assert.ok(
+    seen.every((line) => line.includes('-merging ')),
+    seen.join(),
+  );
 });
 
 t.run();

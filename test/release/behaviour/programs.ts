@@ -7,6 +7,7 @@ import { playDeeds } from './programs/deeds.ts';
 import { playHandlers } from './programs/handlers.ts';
 import { playHandovers } from './programs/handovers.ts';
 import { playJobs } from './programs/jobs.ts';
+import { playLags } from './programs/lags.ts';
 import { playMerges, playRankings, playReprocesses } from './programs/merges.ts';
 import { playOperators } from './programs/operators.ts';
 import { playPropagators } from './programs/propagators.ts';
@@ -32,6 +33,7 @@ export const PROGRAMS = {
   repeats: { play: playRepeats, seeds: 2, isInRealTime: false },
   apps: { play: playApps, seeds: 1, isInRealTime: true },
   bursts: { play: playBursts, seeds: 2, isInRealTime: true },
+  lags: { play: playLags, seeds: 1, isInRealTime: true, since: '0.1.2' },
 } as const;
 
 export type ProgramName = keyof typeof PROGRAMS;

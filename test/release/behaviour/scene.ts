@@ -15,6 +15,7 @@ import { unchecked } from '../../support/unchecked.ts';
 import { errorOf, ownMessage, Trace } from './trace.ts';
 
 export interface Build {
+  readonly root: string;
   readonly main: typeof import('threadkeeper');
   readonly plugin: typeof import('threadkeeper/plugin');
   readonly testing: typeof import('threadkeeper/testing');
@@ -24,7 +25,7 @@ export interface Build {
 export async function loadBuild(root: string): Promise<Build> {
   const load = (entry: string) => import(pathToFileURL(entryFile(root, entry)).href);
   const [main, plugin, testing, workflow] = await Promise.all(['.', './plugin', './testing', './workflow'].map(load));
-  return { main, plugin, testing, workflow };
+  return { root, main, plugin, testing, workflow };
 }
 
 /** Jitter would depend on how many random numbers a build has used for other things. */
