@@ -13,10 +13,10 @@ import {
   leaveClosedTerminal,
 } from '../app/services/signals/terminal.ts';
 import { CommandHost } from '../app/start/define-app/command-host.ts';
+import { openBesideOthers, untilStopped } from '../app/start/join/open-beside.ts';
 import {
   loadForStart,
   type OpenedRuntime,
-  openLoaded,
   type ReadyReport,
   type StartOptions as RuntimeOptions,
 } from '../app/start/start-runtime.ts';
@@ -69,7 +69,7 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   };
   const standby = threads ?? new StandbyThreads({ count: 0, storage: 'files' });
   try {
-    const opened = await (join ? openAsSuccessor(standby, start, stopped) : open(standby, start));
+    const opened = await (join ? openAsSuccessor : open)(standby, start, waiting.signal);
     if (opened === null) return ExitCode.ok;
     const { runtime, begun } = opened;
     runtime.onDeleted(() => process.exit(ExitCode.failure));
@@ -115,29 +115,30 @@ function flushOutput(): Promise<unknown> {
 }
 
 /** Without pipelines, it also takes the file of an app, whose entries lack their handlers. */
-async function open(threads: StandbyThreads, options: RuntimeOptions): Promise<OpenedRuntime | null> {
+async function open(
+  threads: StandbyThreads,
+  options: RuntimeOptions,
+  stopping: AbortSignal,
+): Promise<OpenedRuntime | null> {
   const { loaded, start } = await loadForStart(options).catch(async (error: unknown) => {
     if (options.pipelines !== false) throw error;
     const { commandOptions } = await import('../app/start/define-app/app-config.ts');
     return await loadForStart(options, (await commandOptions(options.file)).adjust);
   });
-  return await host.offer({ loaded, start }, openLoaded(loaded, threads, start));
+  return await host.offer({ loaded, start }, openBesideOthers({ loaded, start }, threads, stopping));
 }
 
 /** For `--join`. @returns null if the process was stopped while it waited */
 async function openAsSuccessor(
   threads: StandbyThreads,
   options: RuntimeOptions,
-  stopped: Promise<void>,
+  stopping: AbortSignal,
 ): Promise<OpenedRuntime | null> {
   const { Succession } = await import('../app/start/join/succession.ts');
   const succession = await Succession.enter(options, threads);
   // Scripts wait for this line before they stop the old process.
   const opening = succession.takeOver(() => printLine(`joined dataDir=${succession.dataDir}`));
-  const close = (): Promise<void> => succession.close();
-  void stopped.then(() => succession.leave());
-  void opening.then((opened) => Promise.all([opened?.begun, stopped])).then(close, close);
-  return await host.offer(succession.start, opening);
+  return await host.offer(succession.start, untilStopped(succession, opening, stopping));
 }
 
 /** The configuration may set the format too, but errors before it is read also need one. */

@@ -63,6 +63,8 @@ const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
 const HEAD_START_MS = 2000;
 const ASK_EVERY_MS = 500;
 const NEWS_AFTER_MS = 5000;
+/** How long a process that will not be a guest waits for a silent owner, which may be a stand-in that is starting or stopping. */
+const SILENCE_MAX_MS = 10_000;
 
 /** The options of `start`, and one of `connectRuntime`. */
 export interface JoinOptions extends StartOptions {
@@ -168,6 +170,41 @@ export class Succession {
     } finally {
       this.#dropTicket();
     }
+  }
+
+  /**
+   * Like `takeOver`, for a process that will not be a guest: only a stand-in gives way to it.
+   * @throws DirectoryInUseError for any other owner
+   */
+  async takeOverFromStandIn(): Promise<OpenedRuntime | null> {
+    const refuse = (): void => {
+      const holder = this.#holder();
+      if (holder !== null) throw holder;
+    };
+    // First, because a guest's checks load its plugins.
+    if (await this.#isOwnerBusy()) refuse();
+    return await this.takeOver(refuse);
+  }
+
+  /** Whether a process has the directory, and has pipelines or stays silent. */
+  async #isOwnerBusy(): Promise<boolean> {
+    const endMs = monotonicMs() + SILENCE_MAX_MS;
+    for (let holder = this.#holder(); holder !== null && !this.leaving.aborted; holder = this.#holder()) {
+      const names = await this.#pipelinesOfOwner(holder.pid);
+      if (names !== null) return names.length > 0;
+      if (monotonicMs() > endMs) return true;
+      await pause(POLL_MS.later);
+    }
+    return false;
+  }
+
+  /** @returns null if it does not respond yet */
+  async #pipelinesOfOwner(pid: number): Promise<readonly string[] | null> {
+    const owner = await connectTo(this.#folder.ownerSocket);
+    if (typeof owner === 'string') return await this.#askForSocket(pid).then(() => null);
+    owner.destroy();
+    const signal = AbortSignal.timeout(ASK_EVERY_MS);
+    return await this.link.call<readonly string[]>('join.pipelines', '{}', { signal }).catch(() => null);
   }
 
   /** Makes the owner a guest before its stop, so that it may follow itself. */
