@@ -41,28 +41,38 @@ export class FlowSampler {
 
   /** Idempotent. */
   start(host: PipelinesHost): void {
-    this.#running ??= this.#run(host).catch((error: unknown) =>
-      this.#log('warn', `page: the charts get no more data: ${messageOf(error)}`),
-    );
+    this.#running ??= this.#run(host);
   }
 
+  /** Never rejects. */
   async #run(host: PipelinesHost): Promise<void> {
     const { signal } = this.#closing;
+    let hasFailed = false;
     while (!signal.aborted) {
-      await this.lags(host);
-      const readers =
-        pipelinesOf(host)
-          ?.status()
-          .pipelines.filter(({ slots }) => slots > 0) ?? [];
-      const flows = readers.map((flow) => ({ ...flow, waiting: this.workOf(flow).waiting }));
-      const nowMs = monotonicMs();
-      this.history.add(flows, nowMs);
-      this.progress.add(
-        flows.map((flow) => withoutBookkeeping(host, flow)),
-        nowMs,
-      );
+      try {
+        await this.#sample(host);
+        hasFailed = false;
+      } catch (error) {
+        if (!hasFailed && !signal.aborted) this.#log('warn', `page: the charts lack a sample: ${messageOf(error)}`);
+        hasFailed = true;
+      }
       await pause(SAMPLE_MS, undefined, { signal, ref: false }).catch(() => undefined); // closed
     }
+  }
+
+  async #sample(host: PipelinesHost): Promise<void> {
+    await this.lags(host);
+    const readers =
+      pipelinesOf(host)
+        ?.status()
+        .pipelines.filter(({ slots }) => slots > 0) ?? [];
+    const flows = readers.map((flow) => ({ ...flow, waiting: this.workOf(flow).waiting }));
+    const nowMs = monotonicMs();
+    this.history.add(flows, nowMs);
+    this.progress.add(
+      flows.map((flow) => withoutBookkeeping(host, flow)),
+      nowMs,
+    );
   }
 
   /** The events that each pipeline with a handler or operators has not finished. A pipeline is missing if that is unknown. */

@@ -176,7 +176,8 @@ export class SinkReport {
 
   #largeKeys(): LargeState | null {
     const { intake } = this.#parts;
-    if (intake.store.mirror.isOnDisk) return null;
+    // The limit comes with the start.
+    if (!intake.isStarted || intake.store.mirror.isOnDisk) return null;
     const { bytes } = intake.feed.counts;
     return bytes > NEAR_SHARE * (intake.storeBytes + intake.storeRoom)
       ? { of: 'keys', bytes, limit: intake.storeLimit }
