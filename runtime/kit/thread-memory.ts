@@ -30,16 +30,46 @@ interface HeapFacts {
 
 /** The limit that V8 reports includes the young generation, which keeps nothing: with 256 MB, Node.js 24 reports 448. */
 export function heapLimitOf({ flags, workerMiB, reportedBytes }: HeapFacts): number {
-  const flagMiB = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size[= ]"?(\d+)/g)].at(-1)?.[1]);
+  const flagMiB = lastValueOf('max-old-space-size', flags);
   return Math.min((flagMiB || workerMiB || Infinity) * MIB, 0.95 * reportedBytes);
 }
 
+export interface Generations {
+  readonly oldBytes: number;
+  readonly youngBytes: number;
+}
+
+/**
+ * How V8 divides the limit that it reports. Unlike `heapLimitOf`, it knows every flag, so it may find less room.
+ * @param memoryBytes  of the container or the machine
+ */
+export function generationsOf(facts: HeapFacts, memoryBytes: number): Generations {
+  const { flags, reportedBytes } = facts;
+  const ofPercentage = (lastValueOf('max-old-space-size-percentage', flags) / 100) * memoryBytes;
+  // V8 rounds a semi-space up to a power of two, and reserves three.
+  const ofSemiSpaces = 3 * MIB * 2 ** Math.ceil(Math.log2(lastValueOf('max-semi-space-size', flags)));
+  const oldBytes = Math.min(
+    ofPercentage || heapLimitOf(facts),
+    ofSemiSpaces < reportedBytes ? reportedBytes - ofSemiSpaces : reportedBytes,
+  );
+  return { oldBytes, youngBytes: reportedBytes - oldBytes };
+}
+
+/** 0 without the flag. */
+function lastValueOf(flag: string, flags: string): number {
+  const pattern = new RegExp(`--${flag.replaceAll('-', '[-_]')}[= ]"?(\\d+(?:\\.\\d+)?)`, 'g');
+  return Number([...flags.matchAll(pattern)].at(-1)?.[1] ?? 0);
+}
+
 const flags = [process.env.NODE_OPTIONS ?? '', ...process.execArgv].join(' ');
-const heapBytes = heapLimitOf({
+const heapFacts = {
   flags,
   workerMiB: resourceLimits?.maxOldGenerationSizeMb,
   reportedBytes: getHeapStatistics().heap_size_limit,
-});
+};
+const heapBytes = heapLimitOf(heapFacts);
+
+export const generations = generationsOf(heapFacts, Math.min(process.constrainedMemory?.() || Infinity, totalmem()));
 
 interface ProcessLimit {
   readonly of: 'container' | 'machine' | 'memoryLimitMiB';

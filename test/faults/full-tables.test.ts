@@ -1,8 +1,9 @@
-/** State that cannot move to disk fills the heap, and never ends the process (E572). */
+/** State that cannot move to disk fills the heap, and never ends the process (E572). State that can move leaves room (E687). */
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('faults/full-tables', { timeoutMs: 240_000 });
@@ -33,6 +34,13 @@ t('state that is still in the young generation counts', async () => {
 
 t('many pipelines can clear their state in a full heap at once', async () => {
   assert.equal(await withSmallHeap('burst-tables.js', [], '12'), { isHalfStored: true, isRefused: true, cleared: 12 });
+});
+
+t("a full cache does not make the collections for another pipeline's events full ones", async () => {
+  // The young generation is that of Node.js 24.
+  const flags = ['--max-old-space-size=256', '--max-semi-space-size=64'];
+  const { alone, beside } = propertiesOf(await withSmallHeap('cached-tables.js', flags));
+  assert.ok(Number(beside) <= 2 * Number(alone) + 4, `${beside} full collections beside it, and ${alone} without it`);
 });
 
 t.run();

@@ -1,8 +1,8 @@
 /**
  * The memory that the tables of all operators on this thread take (E572).
  *
- * Tables with a copy on disk are a cache: together they may fill half of the heap, and less if its use is high. Other tables cannot
- * give way. They grow until the heap is nearly full.
+ * Tables with a copy on disk are a cache: together they may fill half of the heap, and less if it is small or its use is high. Other
+ * tables cannot give way. They grow until the heap is nearly full.
  */
 
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
@@ -10,13 +10,25 @@ import type { StateTable } from '../../../../core/events/operators/state-table.t
 import { preciseMs } from '../../../kit/clock.ts';
 import { collectGarbage } from '../../../kit/large-garbage.ts';
 import { operatorCacheBytes } from '../../../kit/test-checks.ts';
-import { type HeapShares, heapShares, memoryUse, threadBudget } from '../../../kit/thread-memory.ts';
+import {
+  type Generations,
+  generations,
+  type HeapShares,
+  heapShares,
+  memoryUse,
+  threadBudget,
+} from '../../../kit/thread-memory.ts';
 
 /**
  * Of the thread's limit. If the state is larger than `most` anyway, the cache gets only `overflowing`: its entries then keep turning into
  * garbage, and collections in a full heap cost more than reads. Tables below `least` are not what fills the heap.
  */
 const SHARE = { most: 1 / 2, overflowing: 1 / 5, least: 1 / 8 };
+/**
+ * V8 makes every collection a full one once the old generation has too little room to take in the young one. So in a heap below `bytes`,
+ * tables get at most `share` of what is left beside the young generation.
+ */
+const SMALL_HEAP = { bytes: 1 << 30, share: 2 / 3 };
 /** A cache that is too large shrinks to this part of its budget, so that many entries share a save. */
 const SHRINK_TO = 0.7;
 /** V8 ends a process whose collections keep leaving more than this. */
@@ -169,11 +181,21 @@ function hasFullPages({ pages }: HeapShares): boolean {
   return pages > FULL_PAGES;
 }
 
+/** What the cache may take in each case of `SHARE`. @param threadBytes  the thread's limit, which may be that of the process */
+export function cacheBytesIn(threadBytes: number, { oldBytes, youngBytes }: Generations): typeof SHARE {
+  const isSmall = oldBytes < SMALL_HEAP.bytes;
+  const limit = isSmall ? Math.min(threadBytes, oldBytes) : threadBytes;
+  const besideYoung = isSmall ? SMALL_HEAP.share * (oldBytes - youngBytes) : Infinity;
+  const least = SHARE.least * limit;
+  const most = Math.max(least, Math.min(SHARE.most * limit, besideYoung));
+  return { most, overflowing: Math.min(most, SHARE.overflowing * limit), least };
+}
+
 function budgetFor({ cachedBytes, fixedBytes, bytesOnDisk }: Sizes): number {
-  const least = SHARE.least * threadBudget.limitBytes;
+  const { least, overflowing, most: ofAllTables } = cacheBytesIn(threadBudget.limitBytes, generations);
   if (cachedBytes <= least) return least;
-  const most = SHARE.most * threadBudget.limitBytes - fixedBytes;
-  const usual = cachedBytes + bytesOnDisk > most ? Math.min(most, SHARE.overflowing * threadBudget.limitBytes) : most;
+  const most = ofAllTables - fixedBytes;
+  const usual = cachedBytes + bytesOnDisk > most ? Math.min(most, overflowing) : most;
   return Math.max(least, threadBudget.isUseHigh ? Math.min(usual, cachedBytes - 1) : usual);
 }
 

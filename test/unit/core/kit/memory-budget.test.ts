@@ -1,5 +1,6 @@
 import { MemoryBudget } from '../../../../core/kit/memory-budget.ts';
-import { heapLimitOf } from '../../../../runtime/kit/thread-memory.ts';
+import { generationsOf, heapLimitOf } from '../../../../runtime/kit/thread-memory.ts';
+import { cacheBytesIn } from '../../../../runtime/pipelines/base/state/table-memory.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { sweptBudget } from '../../../support/swept-budget.ts';
 
@@ -79,6 +80,31 @@ t('starts no timer for small caches', () => {
   const { budget, timers } = sweptBudget();
   budget.cacheAccount().hold('small', 500_000, () => {}, 0);
   assert.is(timers.length, 0);
+});
+
+/** @param reportedMiB  what Node.js reports with these flags, on a machine of 10,000 MiB */
+function tableCacheMiB(flags: string, reportedMiB: number): number {
+  const facts = { flags, workerMiB: undefined, reportedBytes: reportedMiB * 2 ** 20 };
+  return Math.round(cacheBytesIn(heapLimitOf(facts), generationsOf(facts, 10_000 * 2 ** 20)).most / 2 ** 20);
+}
+
+t('cached tables leave room for the young generation, whichever flag has set the limit', () => {
+  const ofOld256 = [
+    '--max-old-space-size=256',
+    '--max-old-space-size-percentage=2.56',
+    '--max-old-space-size=4000 --max-old-space-size-percentage=2.56',
+    '--max-heap-size=448 --max-semi-space-size=64',
+    '--max_heap_size=448 --max_semi_space_size=40',
+  ];
+  for (const flags of ofOld256) assert.is(tableCacheMiB(flags, 448), 43, flags);
+  assert.is(tableCacheMiB('--max-old-space-size=256 --max-semi-space-size=8', 280), 128);
+  assert.is(tableCacheMiB('--max-old-space-size=128', 320), 16);
+});
+
+t('from a heap of 1 GiB, they get half of it beside any young generation', () => {
+  assert.is(tableCacheMiB('--max-old-space-size=1024', 1216), 512);
+  assert.is(tableCacheMiB('--max-old-space-size=1024 --max-semi-space-size=256', 1792), 512);
+  assert.is(tableCacheMiB('', 4288), 2037);
 });
 
 t.run();
