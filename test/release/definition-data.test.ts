@@ -71,28 +71,36 @@ async function readUntil(runtime: Runtime, last: number): Promise<ReadonlySet<un
   return amounts;
 }
 
-t('values, ranks, deletions, backlogs, waiting events, dead letters, the timeline and pauses continue', async () => {
-  const { values, ...rest } = expected;
-  assert.equal(rest, { letters: ['broken'], redriven: 1, hasTimelineOfSet: true });
-  const lasts = ['ranked', 'deleted', 'leaving', 'set', 'discarded'].map((key) => values[`last ${key}`]);
-  assert.equal(lasts, [1, undefined, undefined, 2, undefined]);
-  assert.equal([values['totals parked'], values['totals only set']], [3, { by: 'hand' }]);
+t(
+  'values, entries, ranks, deletions, backlogs, waiting events, dead letters, the timeline and pauses continue',
+  async () => {
+    const { values, entries, ...rest } = expected;
+    const some = ['ranked large', 'ranked note-1099', 'deleted reason', 'no value dropped', 'no value only'];
+    assert.equal(
+      some.map((name) => entries[name]),
+      [300_000, 1099, 4, undefined, 2],
+    );
+    assert.equal(rest, { letters: ['broken'], redriven: 1, hasTimelineOfSet: true });
+    const lasts = ['ranked', 'deleted', 'leaving', 'set', 'discarded'].map((key) => values[`last ${key}`]);
+    assert.equal(lasts, [1, undefined, undefined, 2, undefined]);
+    assert.equal([values['totals parked'], values['totals only set']], [3, { by: 'hand' }]);
 
-  const [dataDir, lines] = [copyOfData(), [] as string[]];
-  const runtime = await upgraded(dataDir, { lines });
-  await eventually(() => TABLES.every((table) => lines.includes(`info [${table}] ${DONE}`)));
-  const { pipelines, findings = [] } = await runtime.status();
-  assert.equal([...new Set(pipelines.pipelines.map(({ state }) => state))], ['paused']);
-  assert.equal(
-    findings.filter(({ code }) => code === 'left-behind'),
-    [],
-  );
-  await eventually(async () => (await runtime.deadLetters('last.handler')).length === 1);
-  assert.match(lines.join('\n'), 'the pause of last.handler no longer stops its values');
-  await runtime.stop();
-  await assertContinues(dataDir);
-  await assert.rejects(openShop(OLD, dataDir), /format.16.*needs.a.newer/);
-});
+    const [dataDir, lines] = [copyOfData(), [] as string[]];
+    const runtime = await upgraded(dataDir, { lines });
+    await eventually(() => TABLES.every((table) => lines.includes(`info [${table}] ${DONE}`)));
+    const { pipelines, findings = [] } = await runtime.status();
+    assert.equal([...new Set(pipelines.pipelines.map(({ state }) => state))], ['paused']);
+    assert.equal(
+      findings.filter(({ code }) => code === 'left-behind'),
+      [],
+    );
+    await eventually(async () => (await runtime.deadLetters('last.handler')).length === 1);
+    assert.match(lines.join('\n'), 'the pause of last.handler no longer stops its values');
+    await runtime.stop();
+    await assertContinues(dataDir);
+    await assert.rejects(openShop(OLD, dataDir), /format.16.*needs.a.newer/);
+  },
+);
 
 t('so do they if the upgrade also renames the definitions', async () => {
   await assertContinues(copyOfData(), { names: { last: 'latest', regions: 'areas' } });
@@ -123,6 +131,27 @@ t('a waiting value that is too large becomes a dead letter, and a topic that a g
   assert.equal(letters, ['broken', 'huge']);
   const amounts = await readUntil(runtime, 348);
   assert.equal([amounts.has(150), amounts.has(250)], [true, true]);
+});
+
+t('a setState that still waits in its key keeps its entries too', async () => {
+  const dataDir = mkdtempSync(join(directory.path, 'data'));
+  const old = await openShop(OLD, dataDir, { isFailing: true });
+  const keeper = () => old.pipelines.statusOf('last.handler');
+  await old.setState('last', 'endless', { entries: { replaced: 1 } });
+  await old.publish('sales', saleOf('endless', 1, { region: 'endless', amount: 7 }));
+  await eventually(() => keeper().running > 0);
+  for (const entries of [null, { waited: 2 }]) {
+    const { stored } = keeper();
+    old.setState('last', 'endless', { entries }).catch(() => {}); // the close ends it
+    await eventually(() => keeper().stored > stored);
+  }
+  await old.close();
+
+  const runtime = await upgraded(dataDir);
+  await runtime.catchUp('last');
+  const entries = [];
+  for await (const entry of runtime.entries('last', 'endless')) entries.push(entry);
+  assert.equal([await runtime.stateOf('last', 'endless'), entries], [7, [{ name: 'waited', value: 2 }]]);
 });
 
 t('a kill at each step of the conversion changes no result', async () => {

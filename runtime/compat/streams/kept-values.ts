@@ -5,8 +5,10 @@
  * Each commit has at most a piece of the data, and notes where the next begins.
  */
 
+import { importedEntries } from '../../../core/compat/kept-deletions.ts';
 import { parseMark } from '../../../core/compat/old-records.ts';
 import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
+import { type EntryChanges, parseEntryChanges } from '../../../core/events/entries/entries.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
 import { ERASE_NOTES, EraseMarks } from '../../../core/events/erase/erase-marks.ts';
@@ -26,7 +28,13 @@ import {
 } from '../../../core/events/state/kept-values.ts';
 import { keyRecordText, parseKeyRecord, timerIn } from '../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../core/events/state/key-store.ts';
-import { deliveryIn, keyInNoteName, NEVER, type StoreRecord } from '../../../core/events/state/record-format.ts';
+import {
+  deliveryIn,
+  keyInNoteName,
+  keyNoteRange,
+  NEVER,
+  type StoreRecord,
+} from '../../../core/events/state/record-format.ts';
 import { isSet, noteOfChange } from '../../../core/events/state/set-state.ts';
 import { checkKeyLength } from '../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../core/events/store/ordered-store.ts';
@@ -44,6 +52,7 @@ const PIECE = { keys: 1000, chars: 1 << 19 };
 /** The name of the entry with the rank of a key's last deletion, and of the timer that removed it. */
 const DELETED = 'deleted';
 const RANK_ATTRIBUTE = 'streamrank';
+const ENTRY_NOTES = { from: 'e/', before: 'e0' };
 const TIMELINE_NOTES = { from: 't/', before: 't0' };
 
 export const VALUES_STEP: ConversionStep = {
@@ -106,6 +115,10 @@ class NewKeep {
     return this.#chars + this.letters.chars >= PIECE.chars || this.#records.length + this.letters.count >= recordsMax;
   }
 
+  get isEmpty(): boolean {
+    return this.#records.length === 0;
+  }
+
   /** @param key  the user's */
   placeOf(key: string): { readonly partition: number; readonly key: string } {
     return { partition: partitionOfKey(key, this.#homes), key: storedKeyOf('', key) };
@@ -118,6 +131,13 @@ class NewKeep {
   add(record: StoreRecord): void {
     this.#records.push(record);
     this.#chars += (record.text?.length ?? 0) + (record.type === 'key' ? record.key.length : 0);
+  }
+
+  /** @param key  the user's */
+  async addEntries(key: string, changes: Pick<EntryChanges, 'texts'>): Promise<void> {
+    const place = this.placeOf(key);
+    const stored = await this.read((records) => new StoredEntries(records, place.key));
+    for (const record of stored.recordsOf(changes, place.partition)) this.add(record);
   }
 
   async commit(reached: unknown): Promise<void> {
@@ -136,6 +156,7 @@ async function readOld<Result>({ oldKeep }: Conversion, use: (records: KeyStore)
 
 async function copyValues(target: NewKeep, conversion: Conversion): Promise<void> {
   let after = (conversion.reached ?? null) as string | null;
+  await copyEntries(target, conversion);
   for (;;) {
     const keys = await readOld(conversion, (records) => records.keyNames(pageRange({ after, limit: PIECE.keys })));
     if (keys.length === 0) return;
@@ -145,6 +166,36 @@ async function copyValues(target: NewKeep, conversion: Conversion): Promise<void
       if (target.isFull) break;
     }
     await target.commit(after);
+  }
+}
+
+/**
+ * Copies what `setState` or an import has stored beside the values, also for a key without a value. Its commits leave the step's position
+ * as it is, in the form that release 0.1.3 reads. So after a crash it begins again, and skips what it has copied.
+ */
+async function copyEntries(target: NewKeep, conversion: Conversion): Promise<void> {
+  const reached = conversion.reached ?? null;
+  for await (const { key, name, text } of oldEntries(conversion)) {
+    const stored = target.placeOf(key).key;
+    if (await target.read((records) => new StoredEntries(records, stored).text(name) !== null)) continue;
+    await target.addEntries(key, { texts: new Map([[name, text]]) });
+    if (target.isFull) await target.commit(reached);
+  }
+  if (!target.isEmpty) await target.commit(reached);
+}
+
+async function* oldEntries(conversion: Conversion): AsyncGenerator<{ key: string; name: string; text: string }> {
+  for (let from = ENTRY_NOTES.from; ; ) {
+    const [first = ''] = await readOld(conversion, (records) => records.noteNames({ ...ENTRY_NOTES, from, limit: 1 }));
+    const key = keyInNoteName(first);
+    if (key === null) return;
+    for (let after: string | undefined, isLast = false; !isLast; ) {
+      const page = await readOld(conversion, (old) => new StoredEntries(old, key).page({ after, limit: PIECE.keys }));
+      for (const { name, value } of page.entries) if (name !== DELETED) yield { key, name, text: value };
+      [after, isLast] = [page.next ?? undefined, page.next === null];
+    }
+    from = keyNoteRange('e', key).before;
+    await takeTurn(conversion.services.seams.clock);
   }
 }
 
@@ -206,8 +257,11 @@ class Backlog {
     let seen = 0;
     for await (const text of this.#waiting()) {
       if (++seen <= position.waiting) continue;
+      const delivery = text === '' ? null : deliveryIn(text);
+      // Its entries may fill a transaction, and they build on those that are committed.
+      if (delivery !== null && isSet(delivery)) await this.#commit();
       position.waiting = seen;
-      if (text !== '') await this.#take(deliveryIn(text));
+      if (delivery !== null) await this.#take(delivery);
     }
     const place = { topic: name, propagator: config.propagator.use };
     await readLeft(conversion, { place, group: name, offsets: position.offsets }, async (delivery) => {
@@ -260,6 +314,10 @@ class Backlog {
       text ?? null,
       () => before?.deletedMs ?? (deletion == null ? null : Number(deletion)),
     );
+    if (change.type === 'set' && effect.reply?.error === undefined) {
+      const entries = parseEntryChanges(importedEntries(change.change).entries, () => {}, Infinity);
+      if (entries !== undefined) await this.#target.addEntries(key, entries);
+    }
     if (effect.text === undefined) return;
     this.#changed.set(key, { text: effect.text, deletedMs: effect.deletedMs ?? before?.deletedMs });
     this.#chars += key.length + (effect.text?.length ?? 0) - (before?.text?.length ?? 0);

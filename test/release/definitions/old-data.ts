@@ -16,7 +16,7 @@ const LEFTOVER = /\.handler|\.merged|conversion$/;
 export interface ShopSettings {
   /** Other names for some definitions. */
   readonly names?: Partial<Record<Table, string>>;
-  /** The handler of `keep` fails for some keys. */
+  /** The handler of `keep` fails for some keys, and never ends for the key `endless`. */
   readonly isFailing?: boolean;
   /** Default true. It would be most of a crowd's cost. */
   readonly hasTimeline?: boolean;
@@ -54,7 +54,7 @@ function failing<Definition extends Plugin>(definition: Definition): Definition 
     const { handle, ...rest } = recipe.create();
     const tryHandle = (event: CloudEvent, handling: never) => {
       if (keys.includes(`${definition.name} ${event.partitionkey}`)) throw new Error('it is broken');
-      return handle?.(event, handling);
+      return event.partitionkey === 'endless' ? new Promise(() => {}) : handle?.(event, handling);
     };
     return { ...recipe, create: () => ({ ...rest, handle: tryHandle }) };
   };
@@ -108,6 +108,12 @@ async function storeValues(runtime: Runtime): Promise<void> {
   await runtime.setState('last', 'set', { state: 'any value replaces this' });
   await runtime.setState('totals', 'only set', { state: { by: 'hand' } });
   await runtime.pipelines.redrive({ pipeline: 'last.handler', filter: { key: 'discarded' }, discards: true });
+  const many = Object.fromEntries(Array.from({ length: CROWD }, (_, at) => [`note-${at}`, at]));
+  await runtime.setState('last', 'ranked', { entries: { ...many, large: 'x'.repeat(300_000) } });
+  await runtime.setState('last', 'deleted', { entries: { reason: 'left' } });
+  await runtime.setState('last', 'no value', { entries: { dropped: 1 } });
+  await runtime.setState('last', 'no value', { entries: null });
+  await runtime.setState('last', 'no value', { entries: { only: 2 } });
 }
 
 /** Lets it finish its backlog, sends values that lose against stored ranks, and redrives. @returns all that a program can read then */
@@ -128,8 +134,13 @@ export async function outcomeOf(runtime: Runtime, names: ShopSettings['names'] =
   for (const table of TABLES)
     for await (const { key, state } of runtime.states(nameOf(table))) values[`${table} ${key}`] = state;
   const timeline = await runtime.timeline('set', { pipeline: nameOf('last') });
+  const entries: Record<string, number> = {};
+  for (const key of ['ranked', 'deleted', 'no value'])
+    for await (const { name, value } of runtime.entries(nameOf('last'), key))
+      if (name !== 'deleted') entries[`${key} ${name}`] = typeof value === 'string' ? value.length : Number(value);
   return {
     values,
+    entries,
     letters: letters.map(({ event }) => propertiesOf(event).partitionkey).sort(),
     redriven,
     hasTimelineOfSet: JSON.stringify(timeline).includes('any value replaces this'),
