@@ -15,13 +15,17 @@ export interface Call {
   readonly inputs: readonly number[];
   /** Its arguments, without streams. */
   readonly args: readonly unknown[];
+  /** The objects with its options, as they were given. Those of `mapAsync` are missing, because only the app's thread uses them. */
+  readonly options: readonly unknown[];
 }
 
 /** @returns the steps, each after its inputs @throws TypeError */
 export function callsOf(build: (from: From) => unknown): readonly Call[] {
   const builder = new Builder();
   const read = (topic: TopicRef, options?: object) =>
-    builder.add({ kind: 'from', inputs: [], args: [topicName(topic)] }, () => KINDS.from.plan(topic, options));
+    builder.add({ kind: 'from', inputs: [], args: [topicName(topic)], options: [options] }, () =>
+      KINDS.from.plan(topic, options),
+    );
   // The public types are checked by the compiler, and the same rules by the plans.
   const result = build(read as unknown as From);
   builder.isOpen = false;
@@ -60,6 +64,11 @@ class Builder {
   }
 }
 
+interface Extras extends Partial<Pick<Call, 'options'>> {
+  /** The streams that a step takes beside its own. */
+  readonly others?: readonly unknown[];
+}
+
 /** A `Stream` at run time. */
 class Chain implements Record<Method, unknown> {
   readonly #builder: Builder;
@@ -93,43 +102,52 @@ class Chain implements Record<Method, unknown> {
   }
 
   scan(add: unknown, seed: unknown, options?: unknown): Chain {
-    return this.#next('scan', [add, seed], () => KINDS.scan.plan(add, seed, options));
+    return this.#next('scan', [add, seed], () => KINDS.scan.plan(add, seed, options), { options: [options] });
   }
 
   dedupe(options?: object): Chain {
-    return this.#next('dedupe', [options], () => KINDS.dedupe.plan(options));
+    return this.#next('dedupe', [options], () => KINDS.dedupe.plan(options), { options: [options] });
   }
 
   merge(...others: unknown[]): Chain {
-    return this.#next('merge', [], KINDS.merge.plan, others);
+    return this.#next('merge', [], KINDS.merge.plan, { others });
   }
 
   window(kind: unknown, options?: unknown) {
-    if (isSliding(kind)) return this.#reversible('sliding', kind, (rules) => KINDS.sliding.plan(kind, options, rules));
+    if (isSliding(kind))
+      return this.#reversible('sliding', kind, options, (rules) => KINDS.sliding.plan(kind, options, rules));
     return {
       aggregate: (rules: unknown) =>
-        this.#next('window', [kind, rules], () => KINDS.window.plan(kind, options, aggregating(rules))),
+        this.#next('window', [kind, rules], () => KINDS.window.plan(kind, options, aggregating(rules)), {
+          options: [kind, options, { aggregate: rules }],
+        }),
       reduce: (...args: unknown[]) =>
-        this.#next('window', [kind, args], () => KINDS.window.plan(kind, options, reducing(kind, options, args))),
+        this.#next('window', [kind, args], () => KINDS.window.plan(kind, options, reducing(kind, options, args)), {
+          options: [kind, options],
+        }),
     };
   }
 
   groupBy(by: unknown, options?: unknown) {
-    return this.#reversible('groupBy', by, (rules) => KINDS.groupBy.plan(by, options, rules));
+    return this.#reversible('groupBy', by, options, (rules) => KINDS.groupBy.plan(by, options, rules));
   }
 
   join(other: unknown, options: unknown): Chain {
-    return this.#next('join', [options], () => KINDS.join.plan(options), [other]);
+    return this.#next('join', [options], () => KINDS.join.plan(options), { others: [other], options: [options] });
   }
 
   lookup(table: unknown, options?: { by?: unknown }): Chain {
-    return this.#next('lookup', options?.by === undefined ? [] : [options.by], () => KINDS.lookup.plan(options), [
-      table,
-    ]);
+    return this.#next('lookup', options?.by === undefined ? [] : [options.by], () => KINDS.lookup.plan(options), {
+      others: [table],
+      options: [options],
+    });
   }
 
   combineLatest(other: unknown, options?: unknown): Chain {
-    return this.#next('combineLatest', [], () => KINDS.combineLatest.plan(options), [other]);
+    return this.#next('combineLatest', [], () => KINDS.combineLatest.plan(options), {
+      others: [other],
+      options: [options],
+    });
   }
 
   process(processor: { handle?: unknown; onTimer?: unknown }): Chain {
@@ -139,26 +157,27 @@ class Chain implements Record<Method, unknown> {
   to(topic: TopicRef, options?: object): Chain {
     const earlier = () =>
       this.#builder.calls.filter(({ kind, plan }) => kind === 'to' && plan.topic === topicName(topic));
-    this.#next('to', [], () => KINDS.to.plan(topic, options, earlier().length));
+    this.#next('to', [], () => KINDS.to.plan(topic, options, earlier().length), { options: [options] });
     return this;
   }
 
   keep(options?: unknown): Chain {
-    this.#next('keep', [], () => KINDS.keep.plan(options, this.#builder.originOf(this)));
+    this.#next('keep', [], () => KINDS.keep.plan(options, this.#builder.originOf(this)), { options: [options] });
     return this;
   }
 
   /** What follows a step whose aggregates take values back. */
-  #reversible(kind: Kind, first: unknown, plan: (rules: unknown) => StepPlan) {
+  #reversible(kind: Kind, first: unknown, options: unknown, plan: (rules: unknown) => StepPlan) {
     return {
-      aggregate: (rules: unknown) => this.#next(kind, [first, rules], () => plan(rules)),
+      aggregate: (rules: unknown) =>
+        this.#next(kind, [first, rules], () => plan(rules), { options: [first, options, { aggregate: rules }] }),
       reduce(): never {
         throw new TypeError(`${kind}: reduce cannot take a value back. Use aggregate, and compute the rest in a map`);
       },
     };
   }
 
-  #next(kind: Kind, args: readonly unknown[], plan: () => StepPlan, others: readonly unknown[] = []): Chain {
-    return this.#builder.add({ kind, args, inputs: [this, ...others] }, plan);
+  #next(kind: Kind, args: readonly unknown[], plan: () => StepPlan, { others = [], options = [] }: Extras = {}): Chain {
+    return this.#builder.add({ kind, args, options, inputs: [this, ...others] }, plan);
   }
 }

@@ -9,6 +9,7 @@ import { idFlowOf } from './ids.ts';
 import { inputsRecipe } from './inputs.ts';
 import { kindOf } from './kinds.ts';
 import { operatorOf } from './operator.ts';
+import { stepOptionsOf } from './step-options.ts';
 import type { DefinedPipeline, From, KeptIn, Other, PipelineDefinition, PipelineOptions, Tables } from './types.ts';
 
 const THREADS_MAX = 64;
@@ -43,6 +44,7 @@ export function definePipeline<Streams extends Built>(
     );
   const graph = checkedGraph(name, build);
   const steps = describeSteps(graph);
+  const stepOptions = stepOptionsOf(graph);
   const { inputs, isMerged, keeps, nodes } = graph;
   const flow = flowOf(graph);
   const outputs = [...new Set(flow.outputs?.flatMap(({ topic }) => topic ?? []))];
@@ -68,6 +70,7 @@ export function definePipeline<Streams extends Built>(
         stepThreads: threads,
         stepLines: steps,
         hasCalls: nodes.some(({ kind }) => kind === 'mapAsync'),
+        stepOptions,
         stateless: graph.clock === null,
         flow: () => flow,
         create: (_, context) => operatorOf(graph, context),

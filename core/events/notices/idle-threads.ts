@@ -36,3 +36,18 @@ export function threadsWithoutLog(topic: string): Remark {
   const detail = `its steps run on the app's thread, because topic ${topic} stores no state from which a new thread could continue. Use the propagator log or kafka`;
   return { code: 'idle-threads', detail };
 }
+
+type StepOptions = Readonly<Record<string, string>>;
+
+/** Describes the first option that a thread has computed differently. Null if all are equal. */
+export function otherOptionIn(onThread: StepOptions, onApp: StepOptions): string | null {
+  const name = Object.keys({ ...onApp, ...onThread }).find((one) => onThread[one] !== onApp[one]);
+  if (name === undefined) return null;
+  const cause = `${name} is ${onThread[name] ?? 'not set'} on a worker thread, and ${onApp[name] ?? 'not set'} on the app's`;
+  return `${cause}. Compute it from what each thread can read, such as an environment variable, and not from process.argv`;
+}
+
+/** @param difference  from `otherOptionIn` */
+export function threadsWithOtherOption(difference: string): Remark {
+  return { code: 'idle-threads', detail: `its steps run on the app's thread, because ${difference}` };
+}

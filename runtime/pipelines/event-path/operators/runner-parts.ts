@@ -55,6 +55,8 @@ export interface StepThreads {
   /** The definition as this thread sees it. */
   standIn?(operator: Operator): Operator;
   siteOf(parts: SiteParts): StepSite;
+  /** Call it after `siteOf`. Never rejects. @returns what to create the runner with instead, if its threads would give other results */
+  fallback?(): Promise<StepThreads | null>;
 }
 
 /** Null once the pipeline closes. */

@@ -68,6 +68,7 @@ import { Intake } from '../../event-path/intake/intake.ts';
 import type { Limiters } from '../../event-path/limiters.ts';
 import { makeOperatorRunner } from '../../event-path/operators/make-operator-runner.ts';
 import { OperatorRunner } from '../../event-path/operators/operator-runner.ts';
+import type { StepThreads } from '../../event-path/operators/runner-parts.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { GeneratorHealth } from '../../event-path/source/generator-health.ts';
 import { GeneratorWait } from '../../event-path/source/generator-wait.ts';
@@ -700,29 +701,31 @@ async function makeRunner(
     const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
     const isWritten = (topic: string) => services.merges().isWritten(topic);
     const own = { ...context, mixedBy, isWritten, ...(kind === 'durable' && { newFormat: format?.ask }) };
-    const threads =
+    const wanted =
       stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
         ? (await import('../threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)
         : undefined;
-    const runner = await makeOperatorRunner(
-      {
-        checked,
-        intake,
-        countsLate: () => services.rounds.countsLate(config.storedName),
-        wrap: (operator) => threads?.standIn?.(operator) ?? services.keepTopics.copying(checked, operator),
-        replayClock: replayClockOf(config, services),
-        context: own,
-        threads,
-        states,
-        // While a reprocess waits at a growth, a key's later events may be in another partition.
-        isSourceDown: async () =>
-          services.rounds.stopsOf(config.storedName) !== null || (await services.feeders().isSourceDown(config)),
-        holdOf: (clocks, signal) => {
-          const feeders = services.feeders();
-          return new PipelineHold({ host: feeders.host, feeders, config, clocks, signal });
+    const runner = await makeRunnerOn(wanted, (threads) =>
+      makeOperatorRunner(
+        {
+          checked,
+          intake,
+          countsLate: () => services.rounds.countsLate(config.storedName),
+          wrap: (operator) => threads?.standIn?.(operator) ?? services.keepTopics.copying(checked, operator),
+          replayClock: replayClockOf(config, services),
+          context: own,
+          threads,
+          states,
+          // While a reprocess waits at a growth, a key's later events may be in another partition.
+          isSourceDown: async () =>
+            services.rounds.stopsOf(config.storedName) !== null || (await services.feeders().isSourceDown(config)),
+          holdOf: (clocks, signal) => {
+            const feeders = services.feeders();
+            return new PipelineHold({ host: feeders.host, feeders, config, clocks, signal });
+          },
         },
-      },
-      services,
+        services,
+      ),
     );
     return { runner, states: runner.states, orders: runner.orders };
   }
@@ -733,4 +736,16 @@ async function makeRunner(
     states: null,
     orders: null,
   };
+}
+
+/** Only a runner's threads can tell whether they get the same steps. If not, it is replaced before it has loaded any state. */
+async function makeRunnerOn(
+  threads: StepThreads | undefined,
+  make: (threads: StepThreads | undefined) => Promise<OperatorRunner>,
+): Promise<OperatorRunner> {
+  const runner = await make(threads);
+  const fallback = await threads?.fallback?.();
+  if (fallback == null) return runner;
+  await runner.close();
+  return await make(fallback);
 }

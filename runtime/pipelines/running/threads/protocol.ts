@@ -38,6 +38,7 @@ export interface StepsOrigin {
   readonly source: PluginSource;
   readonly plugin: string;
   readonly stepLines: readonly string[];
+  readonly stepOptions: Readonly<Record<string, string>>;
   readonly config: Pick<PipelineConfig, 'name' | 'storedName' | 'topic' | 'handling'>;
   readonly round: string | undefined;
   readonly directory: string;
@@ -49,6 +50,14 @@ export interface StepsOrigin {
   readonly idPrefix: string;
   /** The modules of the hook `attemptContext`, if it has a `mapAsync`. */
   readonly contextModules: readonly string[];
+}
+
+export interface LoadFailure {
+  readonly message: string;
+  /** The module at which a new thread should enter an import cycle. */
+  readonly importer: string | undefined;
+  /** Whether the steps only have other options than on the app's thread. */
+  readonly hasOtherOption: boolean;
 }
 
 /** What the steps may ask about the app. They cannot wait for a reply, so each batch and tick brings it along. */
@@ -181,7 +190,7 @@ export interface AheadCalls {
 
 export interface ThreadCalls extends TableCalls, WorkCalls, AheadCalls {
   /** The first call. @returns null, or why it has failed. See `importerIn` */
-  load(origin: StepsOrigin): Promise<{ readonly message: string; readonly importer: string | undefined } | null>;
+  load(origin: StepsOrigin): Promise<LoadFailure | null>;
 }
 
 export interface SentCall {

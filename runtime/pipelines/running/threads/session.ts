@@ -27,6 +27,8 @@ interface SessionOptions {
   readonly calls: AppCalls;
   readonly timeoutMs: number;
   readonly delayMs: number;
+  /** Whether the definition can still move to the app's thread. Otherwise other options are a failure to load. */
+  readonly mayFallBack: boolean;
   /** It is called before the open calls reject. */
   readonly onEnd: (session: Session, end: ThreadEnd) => void;
 }
@@ -40,6 +42,8 @@ export class Session implements ThreadUser {
   isLoaded = false;
   /** Why the definition has not loaded, unless another thread may do better. */
   loadProblem: string | null = null;
+  /** Set instead, with `mayFallBack`: the option that differs on its thread. Close the session then. */
+  otherOption: string | null = null;
   lost: ThreadLostError | null = null;
   /** The partition whose steps were running then. */
   endedIn: number | null = null;
@@ -142,6 +146,10 @@ export class Session implements ThreadUser {
     this.isLoaded = failure === null;
     if (failure === null) return;
     const { message, importer = source.url } = failure;
+    if (failure.hasOtherOption && this.#options.mayFallBack) {
+      this.otherOption = message;
+      return;
+    }
     if (importer === source.url || tried.includes(importer)) this.#fail(message);
     else this.#beginAt(importer, message);
     await this.#thread?.exited;

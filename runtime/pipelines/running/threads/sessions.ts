@@ -44,6 +44,9 @@ export class Sessions {
   readonly #release: () => void;
   readonly #placed = new Map<number, Seat>();
   readonly #suspects = new Map<number, Suspects>();
+  /** The first load, from which `ready` learns of a failure. */
+  #preloading: Promise<unknown> | null = null;
+  #isPreloaded = false;
   #isReady = false;
   #isClosing = false;
 
@@ -75,9 +78,19 @@ export class Sessions {
       .sort((a, b) => a.thread - b.thread);
   }
 
+  /** Loads the definition on its threads. Never rejects. @returns the option that differs on one of them, or null */
+  async findOtherOption(): Promise<string | null> {
+    this.#preloading = this.#startAll();
+    await this.#preloading.catch(() => {});
+    this.#isPreloaded = true;
+    return this.live.find(({ otherOption }) => otherOption !== null)?.otherOption ?? null;
+  }
+
   /** @throws Error if a thread cannot load the definition */
   async ready(): Promise<void> {
-    await Promise.all(this.#seats.slice(0, this.#options.partitions).map((seat) => this.#start(seat)));
+    await this.#preloading;
+    // The load of another definition may have ended a thread since.
+    await this.#startAll();
     this.#isReady = true;
   }
 
@@ -112,11 +125,15 @@ export class Sessions {
     await Promise.all(this.#seats.map(({ session }) => session?.close()));
   }
 
+  #startAll(): Promise<unknown> {
+    return Promise.all(this.#seats.slice(0, this.#options.partitions).map((seat) => this.#start(seat)));
+  }
+
   async #start(seat: Seat): Promise<void> {
     while (!this.#isClosing) {
       const session = this.#sessionAt(seat);
       await session.started;
-      if (session.isLoaded) return;
+      if (session.isLoaded || session.otherOption !== null) return;
       if (session.loadProblem !== null) throw new Error(session.lost?.message);
     }
   }
@@ -151,6 +168,7 @@ export class Sessions {
       ...this.#options,
       number,
       delayMs,
+      mayFallBack: !this.#isPreloaded,
       onEnd: (session, end) => this.#onEnd(seat, session, end),
     });
     if (this.#isClosing) seat.session.onClosing();

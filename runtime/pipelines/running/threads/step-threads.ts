@@ -1,7 +1,11 @@
 /** Sets up a definition with `threads`. Only this file is imported from outside, and only for such a definition. See README.md. */
 
 import { keepTopicsOf } from '../../../../core/compat/keep-names.ts';
-import { idleThreads, threadsWithoutLog } from '../../../../core/events/notices/idle-threads.ts';
+import {
+  idleThreads,
+  threadsWithOtherOption,
+  threadsWithoutLog,
+} from '../../../../core/events/notices/idle-threads.ts';
 import { completing, type Remark } from '../../../../core/events/notices/remarks.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
@@ -52,9 +56,14 @@ export function threadsFor(definition: Definition, services: Services): StepThre
   const { name: pipeline, topic } = checked.config;
   if (checked.operators[0]?.recipe.stateless === true || logsChanges(checked, intake.subscription, services.topics))
     return new DefinitionThreads(definition, services);
+  return onAppThread({ ...threadsWithoutLog(topic), pipeline }, services);
+}
+
+/** @param why  its notice */
+function onAppThread(why: Remark, { notices }: Services): StepThreads {
   return {
     siteOf(parts) {
-      services.notices.until(parts.closing.signal)({ list: () => [{ ...threadsWithoutLog(topic), pipeline }] })();
+      notices.until(parts.closing.signal)({ list: () => [why] })();
       return new LocalSite(parts);
     },
   };
@@ -118,6 +127,14 @@ class DefinitionThreads implements StepThreads {
     return new ThreadSite(parts, { sessions: this.#opened, facts: () => this.#facts(), onRemarks });
   }
 
+  async fallback(): Promise<StepThreads | null> {
+    const difference = await this.#sessions.findOtherOption();
+    const { name: pipeline } = this.#definition.checked.config;
+    return difference === null
+      ? null
+      : onAppThread({ ...threadsWithOtherOption(difference), pipeline }, this.#services);
+  }
+
   #originOf({ round, changesMax }: SiteParts): StepsOrigin {
     const { checked, intake, context } = this.#definition;
     const { name, storedName, topic, handling } = checked.config;
@@ -126,6 +143,7 @@ class DefinitionThreads implements StepThreads {
       source: this.#source,
       plugin: this.#step.plugin,
       stepLines: this.#step.recipe.stepLines ?? [],
+      stepOptions: this.#step.recipe.stepOptions ?? {},
       config: { name, storedName, topic, handling },
       round,
       directory: context.directory,

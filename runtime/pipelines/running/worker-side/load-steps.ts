@@ -1,6 +1,7 @@
 /** Imports a definition on a worker thread as a handler's thread would, and gives it the same parts as on the app's thread. */
 
 import { completeEvent, type EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { otherOptionIn } from '../../../../core/events/notices/idle-threads.ts';
 import { STEPS_OPERATOR } from '../../../../core/events/plan/outline.ts';
 import { LineLog } from '../../../../core/hooks/context-log.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
@@ -31,9 +32,13 @@ export interface LoadedSteps {
   readonly calls: OwnCalls;
 }
 
-/** @throws if the module does not load, or has other steps than on the app's thread */
+export class OtherOptionError extends Error {}
+
+/** @throws if the module does not load, or has other steps than on the app's thread; OtherOptionError */
 export async function loadSteps(place: Place): Promise<LoadedSteps> {
   const recipe = await importRecipe(place);
+  const difference = otherOptionIn(recipe.stepOptions ?? {}, place.origin.stepOptions);
+  if (difference !== null) throw new OtherOptionError(difference);
   const surroundings = new Surroundings(place);
   const operator = await createOperator(recipe, place, surroundings);
   const link = { name: STEPS_OPERATOR, plugin: place.origin.plugin, operator, isStateless: recipe.stateless === true };

@@ -15,7 +15,7 @@ import { importerIn } from '../../base/plugins/handler-file.ts';
 import { Activity } from '../threads/activity.ts';
 import { callMethod, Link } from '../threads/link.ts';
 import type { AppCalls, Opening, StepsOrigin, ThreadCalls } from '../threads/protocol.ts';
-import { type LoadedSteps, loadSteps } from './load-steps.ts';
+import { type LoadedSteps, loadSteps, OtherOptionError } from './load-steps.ts';
 
 const TRIM_MS = 1000;
 
@@ -66,7 +66,7 @@ class ServedDefinition {
       return null;
     } catch (error) {
       const importer = origin.source.pluginName === undefined ? undefined : importerIn(propertiesOf(error).cause);
-      return { message: messageOf(error), importer };
+      return { message: messageOf(error), importer, hasOtherOption: error instanceof OtherOptionError };
     }
   }
 
