@@ -58,7 +58,7 @@ export class PartitionCleanup {
     return this.#stamps[offset]?.timeMs;
   }
 
-  /** @param keptFrom  the first offset that retention has to leave */
+  /** @param keptFrom  the first offset that retention has to leave, and from which tombstones stay */
   clean(highWater: () => number, settings: SegmentSettings, nowMs: number, keptFrom = () => Infinity): void {
     if (nowMs === this.#cleanedMs) return;
     this.#cleanedMs = nowMs;
@@ -68,7 +68,7 @@ export class PartitionCleanup {
     const isExpired = cleanup !== 'compact' && retentionMs !== null && nowMs - lastTimeMs > retentionMs;
     if (isExpired || nowMs - firstTimeMs > segmentAgeMsMax) this.#seal();
     if (cleanup !== 'compact') this.#expire(settings, nowMs, keptFrom);
-    if (cleanup !== 'delete') this.#compact(settings, nowMs);
+    if (cleanup !== 'delete') this.#compact(settings, nowMs, keptFrom);
   }
 
   /** Its stamp stays, because its segment may not have counted it yet. */
@@ -105,7 +105,7 @@ export class PartitionCleanup {
     }
   }
 
-  #compact(settings: SegmentSettings, nowMs: number): void {
+  #compact(settings: SegmentSettings, nowMs: number, keptFrom: () => number): void {
     const { compactionLagMsMin: lagMsMin, compactionOverdueMs: overdueMs, dirtyRatioMin, tombstoneMs } = settings;
     const cleanTo = cleanToOf(this.#sealed);
     const { count, isOverdue } = compactionReach(this.#sealed, { cleanTo, nowMs, lagMsMin, overdueMs });
@@ -116,7 +116,7 @@ export class PartitionCleanup {
       for (const { key, offset } of this.#recordsOf(segment)) if (key !== null) latest.put(key, offset);
     const mapTo = segments.at(-1)?.endOffset ?? 0;
     const wereSeen = nowMs - this.#lastPass.atMs > tombstoneMs;
-    const limits = { latest, mapTo, tombstonesTo: wereSeen ? this.#lastPass.endOffset : 0 };
+    const limits = { latest, mapTo, tombstonesTo: wereSeen ? Math.min(this.#lastPass.endOffset, keptFrom()) : 0 };
     if (wereSeen) this.#lastPass = { endOffset: mapTo, atMs: nowMs };
     for (const segment of segments) {
       for (const record of this.#recordsOf(segment))

@@ -70,6 +70,11 @@ export const NOTICE_KINDS = {
     advice: "Let the definition catch up, or raise the topic's retention.ms. Kafka deletes those events, read or not.",
     isLogged: 'each time',
   },
+  'inputs-kept': {
+    label: 'Kept past retention',
+    advice: 'To free the disk, let the definition catch up: resume it, fix what holds it, or start its worker.',
+    isLogged: 'each time',
+  },
   'out-of-order': {
     label: 'Values out of order',
     advice:

@@ -51,6 +51,7 @@ export const LinkFrame = {
   erase: 13,
   trim: 14,
   space: 15,
+  overdue: 16,
 } as const;
 
 /** A transaction whose marker is missing in a partition. */

@@ -104,6 +104,10 @@ export class OwnerService {
         return this.#answerAfter(id, this.#trim(reader.readInt(), reader.readLong()));
       case LinkFrame.space:
         return this.#answerAfter(id, this.#setSpaceRules(reader.readInt(), JSON.parse(reader.readString() ?? '')));
+      case LinkFrame.overdue: {
+        const overdueTo = this.#homes.get(reader.readInt())?.log?.overdueTo ?? 0;
+        return this.#answer(id, (writer) => writer.writeLong(overdueTo));
+      }
       case LinkFrame.forget:
         return this.#answerAfter(id, this.#forget(reader.readString() ?? ''));
       case LinkFrame.remove:

@@ -240,6 +240,12 @@ export class Partition {
     await this.#atOwner(({ link, handle }) => link.removeBefore(handle, offset));
   }
 
+  /** See `Cleaner.overdueTo`. It does not wait for an owner: without one, it is 0. */
+  async overdueTo(): Promise<number> {
+    const opening = this.#opening;
+    return opening === null ? 0 : await answerOf(opening, opening.link.overdueTo(opening.handle)).catch(() => 0);
+  }
+
   /** Tells the owner if they have changed. */
   sendSpaceRules(): void {
     const [opening, rules] = [this.#opening, this.#options.spaceRules()];

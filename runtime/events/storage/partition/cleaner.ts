@@ -47,9 +47,16 @@ export class Cleaner {
   /** When the last pass began, and below which offset passes have removed tombstones. */
   #passAtMs = 0;
   #sweptTo = 0;
+  /** The ends of what retention and compaction would have removed, but for `keptFrom`. */
+  readonly #sparedTo = { segments: 0, tombstones: 0 };
 
   constructor(options: CleaningOptions) {
     this.#options = options;
+  }
+
+  /** Events that are due for removal end at this offset, and stay only for a definition that has not read them. */
+  get overdueTo(): number {
+    return Math.max(this.#sparedTo.segments, this.#sparedTo.tombstones);
   }
 
   /**
@@ -142,7 +149,9 @@ export class Cleaner {
     const totalBytes = segments.reduce((sum, { bytes }) => sum + bytes, 0);
     const { keptFrom = Infinity } = this.#options.spaceRules();
     const read = candidates.filter(({ endOffset }) => endOffset <= keptFrom);
-    return Math.max(deleted, countExpired(read, { retentionMs, retentionBytes, nowMs, totalBytes }));
+    const expired = countExpired(candidates, { retentionMs, retentionBytes, nowMs, totalBytes });
+    this.#sparedTo.segments = expired > read.length ? (candidates[expired - 1]?.endOffset ?? 0) : 0;
+    return Math.max(deleted, Math.min(expired, read.length));
   }
 
   #remove(count: number): Segment[] {
@@ -191,7 +200,12 @@ export class Cleaner {
     const tombstonesTo = wereSeen ? Math.min(this.#sweptTo, anchorFrom) : 0;
     if (wereSeen) cleanup.seen = { offset: endOffset, sinceMs: nowMs };
     const isAwaited = (): boolean => this.#erases.size > 0 || this.#options.spaceRules().level !== 'ok';
-    return new CompactionPass({ ...this.#options, sources: segments, cleanTo, tombstonesTo, isAwaited });
+    const { keptFrom = Infinity } = this.#options.spaceRules();
+    const onSpared = (offset: number): void => {
+      this.#sparedTo.tombstones = Math.max(this.#sparedTo.tombstones, offset + 1);
+    };
+    const limits = { cleanTo, tombstonesTo, keptFrom };
+    return new CompactionPass({ ...this.#options, ...limits, sources: segments, onSpared, isAwaited });
   }
 
   /** Whether the compaction by time needs a pass now. One may not hold all keys, and none gets past a damaged segment. */

@@ -29,6 +29,10 @@ export interface PassOptions extends CleaningOptions {
   readonly cleanTo: number;
   /** Tombstones below may be removed. */
   readonly tombstonesTo: number;
+  /** Those from this offset on stay all the same, because a definition has yet to read them (E690). */
+  readonly keptFrom: number;
+  /** Gets the offset of each tombstone that stays only for that reason. */
+  readonly onSpared: (offset: number) => void;
   /** Whether something waits for the pass. It then begins no further round. */
   readonly isAwaited: () => boolean;
 }
@@ -172,11 +176,19 @@ export class CompactionPass extends RewritePass {
     const records = recordsOf(found);
     if (records === null) return 'unreadable';
     const limits: PassLimits = { latest: this.#latest, mapTo: this.#mapTo, tombstonesTo: this.#tombstonesTo };
-    const stays = (record: RecordView) => !this.#replaced.has(record.offset) && staysInLog(factsOf(record), limits);
+    const stays = (record: RecordView) => !this.#replaced.has(record.offset) && this.#stays(record, limits);
     const kept = this.isAborted(found) ? [] : records.filter(stays);
     if (kept.length === 0 && !isLast) return null;
     if (kept.length === records.length && !header.isTransactional) return bytes;
     return batchWith({ ...header, isTransactional: false }, kept);
+  }
+
+  #stays(record: RecordView, limits: PassLimits): boolean {
+    const facts = factsOf(record);
+    if (staysInLog(facts, limits)) return true;
+    const isSpared = facts.offset >= this.#options.keptFrom && staysInLog(facts, { ...limits, tombstonesTo: 0 });
+    if (isSpared) this.#options.onSpared(facts.offset);
+    return isSpared;
   }
 }
 

@@ -204,6 +204,11 @@ export class PartitionLog {
     producers.transactions.settle(found.endOffset);
   }
 
+  /** See `Cleaner.overdueTo`. */
+  get overdueTo(): number {
+    return this.#cleaner.overdueTo;
+  }
+
   /** The first offset that is kept. */
   get startOffset(): number {
     return Math.max(this.#segments[0]?.baseOffset ?? this.#endOffset, this.#cleanup.startOffset);

@@ -8,6 +8,7 @@ import type { StepContext, TopicReading } from '../../../../core/hooks/steps.ts'
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
+import type { NoticeBoard } from '../../shared/notice-board.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicLog } from '../topic-log.ts';
 import { type Directories, Disks } from './disks.ts';
@@ -27,6 +28,7 @@ interface UpkeepOptions {
   readonly groupsOf: (topic: string) => Promise<readonly string[]>;
   readonly isMoving: (topic: string) => boolean;
   readonly znodes: EventZnodes;
+  readonly notices: NoticeBoard;
   readonly seams: Seams;
   readonly signal: AbortSignal;
 }
@@ -70,7 +72,7 @@ export class Upkeep {
     this.disk?.look();
     for (const topic of this.#options.topics.values()) {
       if (keepHandledMsOf(topic) !== null) void this.#removeIfDue(topic, readersOf);
-      void this.#unread?.lookIfDue(topic);
+      if (this.#purposes.get(topic) !== 'state') void this.#unread?.lookIfDue(topic);
     }
   }
 
@@ -84,7 +86,7 @@ export class Upkeep {
   rulesOf(name: string, partition: number): SpaceRules {
     const topic = this.#options.topics.get(name);
     const isState = topic !== undefined && this.#purposes.get(topic) === 'state';
-    const keptFrom = (topic && this.#unread?.keptFrom(topic, partition)) ?? null;
+    const keptFrom = topic === undefined || isState ? null : (this.#unread?.keptFrom(topic, partition) ?? null);
     const own = { isState, keepsTail: isState && this.#changeLogs.has(topic), ...(keptFrom !== null && { keptFrom }) };
     return { ...NO_SPACE_RULES, ...this.disk?.rules, ...own };
   }

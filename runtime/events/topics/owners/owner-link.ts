@@ -189,6 +189,12 @@ export class OwnerLink {
     return this.#tell(LinkFrame.space, write, nothing);
   }
 
+  /** See `Cleaner.overdueTo`. */
+  overdueTo(handle: number): Promise<number> {
+    const write = (writer: JuteWriter): void => writer.writeInt(handle);
+    return this.#tell(LinkFrame.overdue, write, (reader) => reader.readLong());
+  }
+
   /** See `Broker.erase`. */
   erase(handle: number, request: EraseRequest): Promise<ErasedRecords | null> {
     const write = (writer: JuteWriter): void => {
