@@ -36,7 +36,7 @@ export type Move =
   | { readonly type: 'publish'; readonly events: Events; readonly isPaused: boolean }
   | { readonly type: 'setState'; readonly table: string; readonly key: string; readonly state: unknown }
   | { readonly type: 'advanceTime'; readonly timeMs: number }
-  /** `choice` picks one dead letter. */
+  /** `choice` picks the dead letters. */
   | { readonly type: 'redrive'; readonly choice: number; readonly isRepaired: boolean };
 
 export interface Definition {

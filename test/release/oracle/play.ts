@@ -13,6 +13,8 @@ import { OUTPUTS } from './random-ends.ts';
 /** No timeout may depend on the machine's load. */
 const PATIENCE_MS = 300_000;
 const POLL_MS = 10;
+/** The most dead letters that one move redrives, one after another. */
+const REDRIVES = 4;
 
 interface Running extends Definition {
   readonly setting: Setting;
@@ -116,7 +118,8 @@ async function makeMove(app: App, one: Running, move: Move): Promise<void> {
       return await app.advanceTime(name, move.timeMs);
     case 'redrive':
       one.setting.isBroken &&= !move.isRepaired;
-      return await redriveOne(app, name, move.choice);
+      for (let count = 0; count < REDRIVES && (await redriveOne(app, name, move.choice + count)); count += 1)
+        await settle(app, [one]);
   }
 }
 
@@ -128,12 +131,13 @@ async function publish(app: App, events: Events): Promise<void> {
   await Promise.all(Object.entries(events).map(([topic, list]) => list.length > 0 && app.publish(topic, list)));
 }
 
-/** Several would come in the order in which their partitions happened to fail. */
-async function redriveOne(app: App, name: string, choice: number): Promise<void> {
+/** Several would come in the order in which their partitions happened to fail. @returns whether there was one */
+async function redriveOne(app: App, name: string, choice: number): Promise<boolean> {
   const ids = (await app.deadLetters(name)).map(({ event }) => String(propertiesOf(event).id));
   const unique = ids.filter((id) => ids.indexOf(id) === ids.lastIndexOf(id)).sort();
   const id = unique[choice % unique.length];
   if (id !== undefined) await app.redrive(name, { filter: { id } });
+  return id !== undefined;
 }
 
 /** `catchUp` alone waits neither for a redriven event, nor in every release for a busy key. */
@@ -142,7 +146,9 @@ async function settle(app: App, all: readonly Definition[]): Promise<readonly Pi
     await Promise.all(all.map(({ name }) => app.catchUp(name)));
     // A status is no snapshot: work may have moved on to a part that it had already asked. So it takes two.
     const [first, second] = [await app.status(), await app.status()];
-    if ([first, second].every(({ pipelines }) => pipelines.pipelines.every(isQuiet))) return second.pipelines.pipelines;
+    const isOwn = ({ name }: PipelineStatus) => all.some((one) => name.startsWith(one.name));
+    if ([first, second].every(({ pipelines }) => pipelines.pipelines.filter(isOwn).every(isQuiet)))
+      return second.pipelines.pipelines;
     await delay(POLL_MS);
   }
 }

@@ -83,11 +83,13 @@ export class Arguments {
     if (outline.unitMs > HOUR_MS && dice.chance(0.5))
       return outline.unitMs > 24 * HOUR_MS ? { months: calendar } : { days: calendar };
     const everyMs = this.span(2, 4);
-    const session = { session: { gapMs: Math.ceil(this.span(1, 5) / dice.pick([1, outline.size])) } };
+    // In a large round, this gap gives sessions that have outgrown their lists when they merge.
+    const session = { session: { gapMs: Math.ceil(this.span(1, 5) / Math.ceil(outline.size / 5)) } };
     return dice.pick([
       { tumbling: { sizeMs: this.span(2, 8) } },
       { hopping: { sizeMs: everyMs + this.span(1, 4), everyMs } },
       session,
+      ...(outline.size > 1 ? [session] : []),
     ]);
   }
 
@@ -118,7 +120,7 @@ export class Arguments {
       { by: 'percentile', of: this.#number(), p: dice.pick([0, 50, 90, 100]) },
       { by: dice.pick(['first', 'last']), of: this.#part() },
       { by: 'collect', of: this.#part(), ...someOf(dice, { max: 2 }) },
-      ...(outline.isModern ? [this.#top(mayFailOften ? ['weight', 'weight', 'amount'] : ['weight'])] : []),
+      ...(outline.isModern ? [this.#top(['weight']), this.#top([mayFailOften ? 'amount' : 'weight'])] : []),
     ]);
   }
 

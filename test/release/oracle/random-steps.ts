@@ -195,7 +195,7 @@ export function drawSteps(dice: Prng, outline: Outline): DrawnSteps {
   const trunks = unreadIn(sketch.open);
   for (let branches = outline.isDashboard ? dice.between(2, 4) : 0; branches > 0; branches -= 1) {
     const before = maybe(0.3, ['keyBy', 'keyBy', 'filter']);
-    const after = maybe(0.35, ['map', 'map', 'filter', 'tap', 'window', 'groupBy']);
+    const after = maybe(0.45, ['map', 'map', 'map', 'filter', 'tap', 'window', 'groupBy']);
     sketch.addChain([...before, dice.pick(TOTALS), ...after], dice.pick(trunks));
   }
   const { open } = sketch;
