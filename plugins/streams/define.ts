@@ -9,7 +9,7 @@ import { idFlowOf } from './ids.ts';
 import { inputsRecipe } from './inputs.ts';
 import { kindOf } from './kinds.ts';
 import { operatorOf } from './operator.ts';
-import { stepOptionsOf } from './step-options.ts';
+import { stepOptionsOf, stepSummariesOf } from './step-options.ts';
 import type { DefinedPipeline, From, KeptIn, Other, PipelineDefinition, PipelineOptions, Tables } from './types.ts';
 
 const THREADS_MAX = 64;
@@ -44,7 +44,7 @@ export function definePipeline<Streams extends Built>(
     );
   const graph = checkedGraph(name, build);
   const steps = describeSteps(graph);
-  const stepOptions = stepOptionsOf(graph);
+  const [stepOptions, stepSummaries] = [stepOptionsOf(graph), stepSummariesOf(graph, name)];
   const { inputs, isMerged, keeps, nodes } = graph;
   const flow = flowOf(graph);
   const outputs = [...new Set(flow.outputs?.flatMap(({ topic }) => topic ?? []))];
@@ -71,6 +71,7 @@ export function definePipeline<Streams extends Built>(
         stepLines: steps,
         hasCalls: nodes.some(({ kind }) => kind === 'mapAsync'),
         stepOptions,
+        stepSummaries,
         stateless: graph.clock === null,
         flow: () => flow,
         create: (_, context) => operatorOf(graph, context),

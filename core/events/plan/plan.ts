@@ -17,6 +17,7 @@ import {
   topicsOf,
 } from './config-shape.ts';
 import { differences, isPlain, isSame } from './differences.ts';
+import { definedSteps, isMergedDefinition } from './outline.ts';
 
 export type PlanStep =
   | { readonly type: 'set-strict'; readonly strict: boolean }
@@ -45,6 +46,8 @@ export interface PipelineChange {
   /** Whether it will read a different topic. */
   readonly moves: boolean;
   readonly keys: readonly string[];
+  /** Only in the plan for a definition: what changes in its steps, such as `adds table site/days`. */
+  readonly definition?: readonly string[];
 }
 
 export type Stage = 'source' | 'sink';
@@ -151,13 +154,21 @@ function changeOf(old: PipelineShape, wanted: PipelineShape, edited: ReadonlySet
   );
   const moves = old.topic !== wanted.topic;
   const isRenamed = old.name !== wanted.name;
-  const keys = [...(isRenamed ? ['name'] : []), ...(moves ? ['topic'] : []), ...source, ...sink];
+  const all = [...(isRenamed ? ['name'] : []), ...(moves ? ['topic'] : []), ...source, ...sink];
+  const keys = withoutDerivedKeys(all, old, wanted);
   if (keys.length === 0) return null;
   const stages: Stage[] = [];
   if (isRenamed || moves || source.length > 0) stages.push('source');
   if (isRenamed || moves || !sink.every((key) => LIMIT_KEY.test(key))) stages.push('sink');
   const inPlace = sink.length > 0 && !stages.includes('sink') ? { setsLimits: true } : {};
   return { pipeline: wanted.name, ...(isRenamed ? { formerly: old.name } : {}), stages, ...inPlace, moves, keys };
+}
+
+/** A definition sets some keys of its entry itself. Its user knows only its steps. */
+function withoutDerivedKeys(keys: readonly string[], old: PipelineShape, wanted: PipelineShape): readonly string[] {
+  if (definedSteps(old) === null || definedSteps(wanted) === null) return keys;
+  const derived = [old, wanted].some(isMergedDefinition) ? /^(operators|topic|generator)\b/ : /^(operators|topic)\b/;
+  return [...new Set(keys.map((key) => (derived.test(key) ? 'steps' : key)))];
 }
 
 /** Leaves out plugins written inline, and what plugins declare: `edited` reports their changes, as it does for modules. */

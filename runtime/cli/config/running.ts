@@ -7,7 +7,7 @@
  */
 
 import { resolve } from 'node:path';
-import type { PlanStep } from '../../../core/events/plan/plan.ts';
+import type { PipelineChange, PlanStep } from '../../../core/events/plan/plan.ts';
 import type { EntryHead } from '../../app/config/live/config-entry.ts';
 import type { ConfigPlan } from '../../app/config/live/live-config.ts';
 import { userName } from '../../kit/user-name.ts';
@@ -86,7 +86,7 @@ function formatPlan({ number, origin, steps, restart, untouched, refusals, warni
   const running = number === 0 ? 'what runs' : `configuration ${number}`;
   const lines = [
     `${origin} compared with ${running}:`,
-    ...steps.map((step) => `  ${formatStep(step)}`),
+    ...steps.flatMap((step) => [`  ${formatStep(step)}`, ...detailsOf(step)]),
     ...(steps.length === 0 ? ['  nothing to do'] : []),
     ...refusals.map(({ key, expected, found }) => `  REFUSED  ${key}: expected ${expected}, found ${found}`),
     ...warnings.map((text) => `  warning: ${text}`),
@@ -121,9 +121,7 @@ function formatStep(step: PlanStep): string {
     case 'remove-pipeline':
       return `remove pipeline  ${step.pipeline}`;
     case 'change-pipeline':
-      if (step.formerly !== undefined)
-        return `rename pipeline  ${step.formerly} to ${step.pipeline} (${step.keys.join(', ')})`;
-      return `change pipeline  ${step.pipeline}: ${[...step.stages.map((stage) => STAGES[stage]), ...(step.setsLimits ? ['its limits, in place'] : [])].join(' and ')} (${step.keys.join(', ')})`;
+      return formatChange(step);
     case 'add-pipeline':
       return `add pipeline     ${step.pipeline}`;
     case 'close-topic':
@@ -132,3 +130,16 @@ function formatStep(step: PlanStep): string {
 }
 
 const STAGES = { source: 'its generator', sink: 'its handler' } as const;
+
+function formatChange({ pipeline, formerly, stages, setsLimits, keys, definition }: PipelineChange): string {
+  if (formerly !== undefined) return `rename pipeline  ${formerly} to ${pipeline} (${keys.join(', ')})`;
+  // A definition that merges has a generator, which its user has not written.
+  const parts =
+    definition !== undefined && stages.includes('sink') ? ['its steps'] : stages.map((stage) => STAGES[stage]);
+  const what = [...parts, ...(setsLimits ? ['its limits, in place'] : [])].join(' and ');
+  return `change pipeline  ${pipeline}: ${what} (${keys.join(', ')})`;
+}
+
+function detailsOf(step: PlanStep): readonly string[] {
+  return step.type === 'change-pipeline' ? (step.definition ?? []).map((line) => `    ${line}`) : [];
+}

@@ -196,7 +196,7 @@ export class Maintenance {
 
   async plan(config: Config, origin = this.#running.origin): Promise<Plan> {
     const { planReload } = await import('../reload/plan-reload.ts');
-    const { stateWarnings } = await import('../reload/operator-changes.ts');
+    const { withStateChanges } = await import('../reload/operator-changes.ts');
     const { seams, directory, znodes, topics } = this.#running.services;
     const place = { origin, directory, seams, znodes, partitionCountOf: topics.partitionCountOf };
     const wanted = await this.#running.catalog.withStoredNames(config, origin);
@@ -206,7 +206,7 @@ export class Maintenance {
       wanted,
       loaded: this.#running.loader,
       ...place,
-      stateWarnings: (next) => stateWarnings(this.#running.checked.pipelines, next, { topics }),
+      withStateChanges: (steps, next) => withStateChanges(steps, this.#running.checked.pipelines, next, { topics }),
     });
     const { refusals, warnings: ofCatalog } = await this.#running.catalog.check(wanted, 'reload');
     const warnings = [...ofCatalog, ...ofState];

@@ -2,7 +2,8 @@
 
 import { loggedNames, removalNotice } from '../../../../core/events/operators/state-log.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
-import { withoutCode } from '../../../../core/events/plan/plan.ts';
+import { type PlanStep, withoutCode } from '../../../../core/events/plan/plan.ts';
+import { isStored, type StepChanges, stepChanges } from '../../../../core/events/plan/step-changes.ts';
 import { describeChange } from '../../../../core/hooks/state-definition.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
@@ -17,29 +18,62 @@ export function isSameChain(old: CheckedPipeline | null, wanted: CheckedPipeline
   return isSame(withoutCode(old?.config.operators), withoutCode(wanted.config.operators));
 }
 
-/** For a plan: a line for each change that touches open state. */
-export function stateWarnings(
+/** Adds to a plan what it does to the steps of definitions, and a warning for each change that touches open state. */
+export function withStateChanges(
+  steps: readonly PlanStep[],
   running: readonly CheckedPipeline[],
   wanted: readonly CheckedPipeline[],
   services: Services,
-): readonly string[] {
-  return wanted.flatMap((next) => {
+): { readonly steps: readonly PlanStep[]; readonly warnings: readonly string[] } {
+  const pairs = wanted.flatMap((next) => {
     const old = running.find(({ config }) => config.storedName === next.config.storedName);
-    if (old === undefined || isSameChain(old, next)) return [];
-    const continued = needsChangeLog(old, services) ? continuedState(old, next) : [];
-    return [...lostState(old, next, services), ...continued].map((text) => `pipeline ${next.config.name}: ${text}`);
+    return old === undefined ? [] : { name: next.config.name, old, next, ofSteps: changesOfSteps(old, next) };
   });
+  const described = (step: PlanStep): PlanStep => {
+    if (step.type !== 'change-pipeline') return step;
+    const ofSteps = pairs.find(({ name }) => name === step.pipeline)?.ofSteps;
+    return ofSteps == null ? step : { ...step, definition: ofSteps.lines };
+  };
+  const warnings = pairs.flatMap(({ name, old, next, ofSteps }) =>
+    stateWarnings(old, next, ofSteps, services).map((text) => `pipeline ${name}: ${text}`),
+  );
+  return { steps: steps.map(described), warnings };
+}
+
+function stateWarnings(old: CheckedPipeline, next: CheckedPipeline, ofSteps: StepChanges | null, services: Services) {
+  if (!needsChangeLog(old, services)) return lostState(old, next, services);
+  if (ofSteps !== null) return ofSteps.warnings;
+  return isSameChain(old, next) ? [] : [...lostState(old, next, services), ...continuedState(old, next)];
+}
+
+/** Null unless both are definitions. */
+function changesOfSteps(old: CheckedPipeline, next: CheckedPipeline): StepChanges | null {
+  const [before, after] = [old, next].map(summariesOf);
+  if (before === undefined || after === undefined) return null;
+  // A rename alone changes no table.
+  const rename = (table: string) => next.config.name + table.slice(old.config.name.length);
+  return stepChanges(
+    before.map((step) => ({ ...step, table: step.table && rename(step.table) })),
+    after,
+  );
+}
+
+function summariesOf({ operators }: CheckedPipeline) {
+  return operators[0]?.recipe.stepSummaries;
 }
 
 /** The state that no operator continues. The others report a change themselves, when they meet their state. */
 export function lostState(old: CheckedPipeline, wanted: CheckedPipeline, services: Services): readonly string[] {
   const [before, after] = [[...statefulIn(old).keys()], statefulIn(wanted)];
   if (before.length === 0 || isSameChain(old, wanted)) return [];
+  const steps = summariesOf(old)?.filter(isStored);
   if (!needsChangeLog(old, services)) {
     const why = `topic ${old.config.topic} keeps that state only in memory`;
     const advice = `On "log" or "kafka", state lasts through a change, and ${REPROCESS} can compute it again`;
-    return [`a change of its operators drops the state of ${before.join(', ')}, because ${why}. ${advice}`];
+    const [parts, names] = steps === undefined ? ['operators', before] : ['steps', steps.map(({ name }) => name)];
+    return [`a change of its ${parts} drops the state of ${names.join(', ')}, because ${why}. ${advice}`];
   }
+  if (steps !== undefined && after.size === 0) return stepChanges(steps, []).warnings;
   return before.filter((name) => !after.has(name)).map(removalNotice);
 }
 

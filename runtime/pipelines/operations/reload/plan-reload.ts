@@ -31,7 +31,10 @@ interface PlanReloadOptions {
   readonly loaded: PluginLoader;
   readonly partitionCountOf: (topic: string) => number | null;
   /** What the wanted pipelines would do to the state of the running ones. */
-  readonly stateWarnings: (wanted: readonly CheckedPipeline[]) => readonly string[];
+  readonly withStateChanges: (
+    steps: Plan['steps'],
+    wanted: readonly CheckedPipeline[],
+  ) => Pick<Plan, 'steps' | 'warnings'>;
 }
 
 /** @throws ConfigError, PluginError for everything that a start would refuse */
@@ -52,7 +55,8 @@ export async function planReload({ running, wanted, ...place }: PlanReloadOption
   const stays = lasting.map((plugin) => codeOf(loader.plugins.get(plugin)?.specifier ?? plugin));
   const files = new Set([...loader.plugins.values()].flatMap(({ source }) => [...(source.code?.files.keys() ?? [])]));
   const kept = keptAmong(files).map((module) => restartFor(module, directory));
-  return { ...todo, restart: [...todo.restart, ...stays, ...kept], warnings: place.stateWarnings(checked.pipelines) };
+  const restart = [...todo.restart, ...stays, ...kept];
+  return { ...todo, restart, ...place.withStateChanges(todo.steps, checked.pipelines) };
 }
 
 type LoadedPlugins = ReadonlyMap<string, LoadedPlugin>;

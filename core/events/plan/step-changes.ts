@@ -1,0 +1,59 @@
+/** What a deploy does to the steps and tables of a definition, for `config plan`. */
+
+export interface StepSummary {
+  readonly name: string;
+  readonly kind: string;
+  readonly hasState: boolean;
+  /** Of `keep`: the name under which you read it. */
+  readonly table: string | null;
+  /** Of its functions and options. */
+  readonly checksum: number;
+}
+
+export interface StepChanges {
+  /** Such as `adds table site/days`. */
+  readonly lines: readonly string[];
+  /** What that does to stored state. */
+  readonly warnings: readonly string[];
+}
+
+const REPROCESS = 'run "threadkeeper events reprocess"';
+
+export function stepChanges(before: readonly StepSummary[], after: readonly StepSummary[]): StepChanges {
+  const removed = new Set(before);
+  const takeTwin = (step: StepSummary, isTwin: typeof isSameStep) => {
+    const twin = [...removed].find((one) => isTwin(one, step));
+    return twin !== undefined && removed.delete(twin);
+  };
+  const differing = after.filter((step) => !takeTwin(step, isSameStep));
+  const changed = differing.filter((step) => takeTwin(step, hasSameName));
+  const added = differing.filter((step) => !changed.includes(step));
+  const lines = (verb: string, steps: Iterable<StepSummary>) => Array.from(steps, (step) => `${verb} ${titleOf(step)}`);
+  const warnings = (steps: Iterable<StepSummary>, effect: string) =>
+    [...steps].filter(isStored).map((step) => `${titleOf(step)} ${effect}`);
+  return {
+    lines: [...lines('adds', added), ...lines('removes', removed), ...lines('changes', changed)],
+    warnings: [
+      ...warnings(added, `begins empty. To give it the past, ${REPROCESS}`),
+      ...warnings(removed, 'gets no more values, and emits nothing that it still holds'),
+      ...warnings(changed, `continues with what it has stored. To compute that again, ${REPROCESS}`),
+    ],
+  };
+}
+
+/** A step without state has only a number in its name, which moves when you add another one before it. */
+function isSameStep(one: StepSummary, other: StepSummary): boolean {
+  return one.checksum === other.checksum && (isStored(one) ? hasSameName(one, other) : one.kind === other.kind);
+}
+
+function hasSameName(one: StepSummary, other: StepSummary): boolean {
+  return one.kind === other.kind && titleOf(one) === titleOf(other);
+}
+
+export function isStored({ hasState, table }: StepSummary): boolean {
+  return hasState || table !== null;
+}
+
+function titleOf({ name, table }: StepSummary): string {
+  return table === null ? `step ${name}` : `table ${table}`;
+}

@@ -1,0 +1,54 @@
+/** `config plan` speaks of a definition's steps and tables, and not of the entry that is made from it. */
+
+import { assert, suite } from '../support/suite.ts';
+import { definitionText, makeProject } from '../support/threaded-project.ts';
+import { startThreadkeeper } from '../support/threadkeeper-process.ts';
+import { typeCommand } from '../support/typed-commands.ts';
+
+const t = suite('programs/definition-plan');
+
+const count = `aggregate({ n: { by: 'count' } })`;
+const BEFORE = `{
+  const hits = from('hits').map((hit) => hit.site).keyBy((site) => site);
+  hits.window({ days: {} }, { name: 'daily' }).${count}.keep({ name: 'days' });
+  hits.scan((n) => n + 1, 0).keep({ name: 'all' });
+}`;
+const AFTER = `{
+  const hits = from('hits').map((hit) => hit ?? {}).map((hit) => hit.site).keyBy((site) => site);
+  hits.window({ days: {} }, { name: 'daily', early: true }).${count}.keep({ name: 'days', historyMs: 1e9 });
+  hits.window({ sliding: { sizeMs: 1000 } }).${count}.keep({ name: 'now' });
+}`;
+
+t('a plan names the steps and tables that a deploy adds, removes or changes', async () => {
+  const project = makeProject();
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: 'data' };
+  const rc = JSON.stringify({ ensemble, propagator: 'log', pipelines: ['./site.mjs'] });
+  project.write({ 'site.mjs': definitionText('site', BEFORE), 'rc.json': rc });
+  const running = await startThreadkeeper(['rc.json'], { cwd: project.path });
+  const plan = async (...flags: readonly string[]) => {
+    const args = ['config', 'plan', '--client-port', String(running.clientPorts[0]), ...flags];
+    return (await typeCommand(args, { cwd: project.path })).stdout;
+  };
+  try {
+    assert.match(await plan(), /:\n {2}nothing to do\n$/);
+    project.write({ 'site.mjs': definitionText('site', AFTER) });
+    const lines = (await plan()).split('\n');
+    assert.equal(lines.slice(1, 9), [
+      '  change pipeline  site: its steps (the code of ./site.mjs, steps)',
+      '    adds step map',
+      '    adds step sliding',
+      '    adds table site/now',
+      '    removes step scan',
+      '    removes table site/all',
+      '    changes step daily',
+      '    changes table site/days',
+    ]);
+    assert.match(lines.join('\n'), /warning: pipeline site: table site\/now begins empty/);
+    assert.not.match(await plan('--json'), /pipelineSteps|operator|\.merged/);
+  } finally {
+    await running.kill9();
+    project.remove();
+  }
+});
+
+t.run();
