@@ -1,6 +1,7 @@
 /** What an entry in the table of operations declares. There are three kinds: a read, a change, and a feed. */
 
 import type { Observable } from 'rxjs';
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { Fields, ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { FormatRequest } from '../../../compat/app/raise-format.ts';
@@ -25,7 +26,10 @@ export interface OperationHost {
   /** It loads with the first call. */
   znodeHost(): Promise<ZnodeHost>;
   /** @internal A test's pipelines store nothing for a job that they lack. */
-  readonly catalog?: { absentRuns(pipelines: Pipelines): Promise<AbsentRuns> };
+  readonly catalog?: {
+    absentRuns(pipelines: Pipelines): Promise<AbsentRuns>;
+    storedLetters(pipeline: string): Promise<readonly DeadLetter[]>;
+  };
   /** @internal A test's data has no format. */
   storeFormat?(request: FormatRequest): Promise<void>;
 }
@@ -42,6 +46,8 @@ export interface RelayedCall {
 /** The processes that run the pipelines which this one lacks. See relay/live-workers.ts. */
 export interface Workers {
   isNeededFor(pipeline: unknown, route?: string): boolean;
+  /** All that the app has, also those that no process runs now. */
+  pipelines(): Promise<readonly string[]>;
   /** @param here  responds instead if the app has no such pipeline, usually with an error */
   ask<Result>(call: RelayedCall, here: () => Result | Promise<Result>): Promise<Result>;
   /** Emits batches. The first one may be empty, and says that the subscription has begun. */

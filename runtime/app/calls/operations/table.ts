@@ -6,6 +6,7 @@
  * guest may be newer than its owner: send a new parameter only if the caller has set it.
  */
 
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { ENDED_STATUSES } from '../../../../core/events/entries/run-kind.ts';
 import { PHASES } from '../../../../core/events/entries/run-listing.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
@@ -25,6 +26,7 @@ import {
   textLike,
   znodePath,
 } from '../../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { observeLater } from '../../../kit/observe-later.ts';
 import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
@@ -39,6 +41,8 @@ import {
   type OperationHost,
   read,
   returningCopy,
+  routeOf,
+  type Workers,
   wait,
   withoutWorker,
 } from './operation.ts';
@@ -114,11 +118,16 @@ const operations = {
     },
   ),
 
-  deadLetters: read({ pipeline: maybe(pipeline) }, async ({ pipeline }, { pipelines, allProcesses }) => {
-    if (allProcesses) return await allProcesses.letters.list(pipeline);
-    await pipelines.maintenance.untilRecalled();
-    return pipelines.deadLetters(pipeline);
-  }),
+  deadLetters: read(
+    { pipeline: maybe(pipeline) },
+    async ({ pipeline }, host, signal): Promise<readonly DeadLetter[]> => {
+      const { pipelines, allProcesses, workers } = host;
+      if (allProcesses) return await allProcesses.letters.list(pipeline);
+      if (workers && pipeline === undefined) return await lettersOfWorkers(workers, host, signal);
+      await pipelines.maintenance.untilRecalled();
+      return pipelines.deadLetters(pipeline);
+    },
+  ),
 
   redrive: change(
     {
@@ -529,3 +538,17 @@ export const OPERATIONS: { readonly [Name in OperationName]: Operation<ParamsOf<
 export const FEEDS: { readonly [Name in FeedName]: Feed<ParamsOf<Name>, ItemOf<Name>> } = feeds;
 
 export { routeOf } from './operation.ts';
+
+/** For a web process, which has no pipeline of its own. Those that no worker runs now are read from Kafka. */
+async function lettersOfWorkers(workers: Workers, { catalog }: OperationHost, signal?: AbortSignal) {
+  const lettersOf = async (pipeline: string): Promise<readonly DeadLetter[]> => {
+    const call = { route: routeOf('deadLetters'), params: { pipeline }, effect: 'none', signal } as const;
+    try {
+      return await workers.ask<readonly DeadLetter[]>(call, () => []);
+    } catch (error) {
+      if (propertiesOf(error).workers === undefined || catalog === undefined) throw error;
+      return await catalog.storedLetters(pipeline);
+    }
+  };
+  return (await Promise.all((await workers.pipelines()).map(lettersOf))).flat();
+}

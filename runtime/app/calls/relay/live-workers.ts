@@ -86,6 +86,10 @@ export class LiveWorkers implements Workers {
     return !own.some(({ name, formerNames }) => name === wanted || formerNames.includes(wanted));
   }
 
+  pipelines(): Promise<readonly string[]> {
+    return this.#list.pipelines();
+  }
+
   async ask<Result>(call: RelayedCall, here: () => Result | Promise<Result>): Promise<Result> {
     // The worker runs what `here` would.
     for await (const value of this.pieces(call, () => [here()])) return value as Result;

@@ -52,6 +52,16 @@ export class WorkerList {
     return { workers, isInCatalog: entry?.place?.propagator === 'kafka' };
   }
 
+  /** Those that a process runs, or that have their place on Kafka. Each has one name, also while a deploy renames it. */
+  async pipelines(): Promise<readonly string[]> {
+    const { processes, entries } = await this.#listed('current');
+    const running = processes.flatMap(({ pipelines = [] }) => pipelines);
+    const named = running.map((name) => entries.find((entry) => hasName(entry, name))?.name ?? name);
+    return [
+      ...new Set([...named, ...entries.flatMap(({ name, place }) => (place?.propagator === 'kafka' ? name : []))]),
+    ];
+  }
+
   /** A few processes that together run all the wanted pipelines. */
   async covering(isWanted: (pipeline: string) => boolean): Promise<readonly ProcessFacts[]> {
     const covered = new Set<string>();

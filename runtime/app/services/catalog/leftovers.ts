@@ -1,8 +1,9 @@
 /** Counts what a pipeline has left in a place where it no longer reads, and deletes it. */
 
-import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { parseOffset } from '../../../../core/events/groups/group-state.ts';
+import { mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
 import {
   type CatalogEntry,
   hasName,
@@ -24,6 +25,7 @@ import {
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
+import { DEAD_LETTERS_MAX } from '../../../pipelines/event-path/dead-letters/dead-letters.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
 import type { StoredTopic, StoredTopics } from './stored-topics.ts';
 
@@ -46,7 +48,7 @@ export async function countLeftovers(topics: StoredTopics, entry: CatalogEntry, 
   return { ...NOTHING_LEFT, ...events, ...ofInputs, ...store, deadLetters: letters?.count ?? 0 };
 }
 
-/** A definition that puts its inputs in order has no group. It leaves no event behind, because those topics keep them. */
+/** A definition that puts its inputs in order has its position in a checkpoint. It leaves no event behind, because those topics keep them. */
 async function hasReadInputs(znodes: EventZnodes, storedName: string) {
   const { count } = propertiesOf(jsonIn((await znodes.read(checkpointPath(storedName)))?.data ?? null));
   return typeof count === 'number' && { hasRead: count > 0, partitions: 1 };
@@ -73,6 +75,20 @@ export async function countStoredWork(topics: StoredTopics, storedName: string, 
     for await (const events of topic.scan()) for (const event of events) tally.add(event);
   });
   return tally.counts;
+}
+
+/** The last 1000, oldest first. Empty if this process cannot know where they are. @throws Error if they cannot be read */
+export async function readOpenLetters(topics: StoredTopics, entry: CatalogEntry, place: Place): Promise<DeadLetter[]> {
+  const dead = lettersOf(entry.storedName, place);
+  let letters: DeadLetter[] = [];
+  const read = async (topic: StoredTopic): Promise<void> => {
+    for await (const some of (await readUnsettled(topics.znodes, topic, `${entry.storedName}.redrive`)).deliveries) {
+      const own = some.flatMap(({ event }) => deadLetterIn(event) ?? []).filter((one) => hasName(entry, one.pipeline));
+      letters = [...letters, ...own].sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).slice(-DEAD_LETTERS_MAX);
+    }
+  };
+  if (topics.canReach(dead)) await topics.use(dead, read);
+  return letters;
 }
 
 function lettersOf(storedName: string, { propagator, letters }: Place): TopicPlace {
@@ -138,6 +154,8 @@ export async function deleteLeftovers(
 ): Promise<void> {
   const { storedName } = entry;
   await topics.use(place, (topic) => topic.deleteGroup(storedName));
+  if (entry.place === null && place.topic === mergedTopicOf(storedName) && place.propagator === 'kafka')
+    await deleteListedOffsets(topics, storedName);
   if (entry.place?.propagator === place.propagator) return;
   const dead = lettersOf(storedName, place);
   // In a topic that stays, the offsets say which dead letters were redriven.
@@ -148,4 +166,11 @@ export async function deleteLeftovers(
     if (entry.place === null) await topics.znodes.removeTree(`${OWN_TOPICS_PATH}/${name}`);
     await topics.delete({ ...place, topic: name });
   }
+}
+
+/** Kafka has a copy of a definition's position, where a new pipeline of this name would start. */
+async function deleteListedOffsets(topics: StoredTopics, storedName: string): Promise<void> {
+  const { merged } = mergePositionIn(jsonIn((await topics.znodes.read(checkpointPath(storedName)))?.data ?? null));
+  for (const { topic } of merged)
+    await topics.use({ topic, propagator: 'kafka' }, (input) => input.deleteGroup(storedName));
 }

@@ -6,6 +6,7 @@
  * Only `record` and `forget` write. A crash before `record` has changed nothing, and after it the old configuration is a rename back.
  */
 
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import {
   type CatalogChange,
@@ -224,6 +225,14 @@ export class PipelineCatalog implements CatalogAccess {
   async absentRuns(pipelines: Pipelines): Promise<AbsentRuns> {
     const { AbsentRuns } = await import('./absent-runs.ts');
     return new AbsentRuns(pipelines, await this.#topics(this.#config, this.#closing.signal), this.#options.seams);
+  }
+
+  /** The open dead letters of a pipeline that no process runs. @throws Error if their topic cannot be read */
+  async storedLetters(pipeline: string): Promise<readonly DeadLetter[]> {
+    const { readOpenLetters } = await import('./leftovers.ts');
+    const topics = await this.#topics(this.#config, this.#closing.signal);
+    const entry = (await readCatalog(topics.znodes)).entries.find((one) => hasName(one, pipeline));
+    return entry?.place == null ? [] : await readOpenLetters(topics, entry, entry.place);
   }
 
   async raiseFormat(request: FormatRequest, { hasWorkersData } = { hasWorkersData: false }): Promise<void> {
