@@ -146,6 +146,7 @@ export {
   partitionCheck,
   warnOnce,
 } from './keyed-operators.ts';
+export type { GroupListing, ListedMember, ListedOffset, ListedReader, TopicAddress } from './listed-group.ts';
 export type { Discard, Operator, OperatorOutput, OperatorScope, TickScope } from './operator.ts';
 export { markAsOwn } from './own-handles.ts';
 export type {

@@ -115,7 +115,8 @@ export class KafkaCluster {
   readonly #others: KafkaCluster[] = [];
   #hasStarted = false;
   #brokerCount = INTERNAL_REPLICAS;
-  /** The topic's id, as a broker last reported it. */
+  /** The ids of the cluster and of the topic, as a broker last reported them. */
+  clusterId = '';
   topicId = '';
   /** The most that a broker has reported for this topic id. Null before the first response. */
   partitionCount: number | null = null;
@@ -180,7 +181,7 @@ export class KafkaCluster {
     const layout = await this.#whileOpen(() => metadata.layout(this.topic, age.metadataMaxAge ?? METADATA_AGE_MS));
     const { topicId, partitions } = layout;
     this.partitionCount = Math.max(partitions.length, topicId === this.topicId ? (this.partitionCount ?? 0) : 0);
-    this.topicId = topicId;
+    [this.clusterId, this.topicId] = [layout.cluster, topicId];
     this.#brokerCount = metadata.brokers.size;
     return layout;
   }
@@ -325,10 +326,14 @@ export class KafkaCluster {
     return found.nodeId;
   }
 
+  async groupCoordinatorOf(groupId: string): Promise<number> {
+    const [found] = await this.#admin((client) => client.findCoordinator({ keyType: GROUP, keys: [groupId] }));
+    return found?.nodeId ?? -1;
+  }
+
   /** A group that does not exist has no members. */
   async describeGroup(groupId: string) {
-    const [found] = await this.#admin((client) => client.findCoordinator({ keyType: GROUP, keys: [groupId] }));
-    const coordinator = found?.nodeId ?? -1;
+    const coordinator = await this.groupCoordinatorOf(groupId);
     const request: describeGroupsV5.DescribeGroupsRequest = [[groupId], false];
     const { groups } = await this.call<typeof request, describeGroupsV5.DescribeGroupsResponse>(
       'DescribeGroups',

@@ -3,22 +3,16 @@
  * lag. The group's offsets are in znodes (`BrokerGroups`), and are copied to Kafka for its tools.
  */
 
-import type { Consumer, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
-import type { BrokerGroups, BrokerMember, ExternalMember, TopicPlace } from 'threadkeeper/plugin';
+import type { Consumer } from '@platformatic/kafka';
+import type { BrokerGroups, BrokerMember, ExternalMember, ListedOffset, TopicPlace } from 'threadkeeper/plugin';
 import { assignBySubscription, assignSpread, protocolOf } from './assigner.ts';
 import { callBroker } from './client.ts';
 import { type KafkaCluster, leadersOf, RECENT, type TopicLayout } from './cluster.ts';
+import { closeMember, commitOffsets, fetchOffsets, joinedAs, sessionOptionsOf, TELL_MS } from './group-requests.ts';
 import type { KafkaOptions } from './options.ts';
 import { clientIdOf, parseClientId, readEnsembleId, refuseOtherApps, USE_PREFIX } from './other-apps.ts';
 import { PartitionReader, SILENT_MS } from './partition-reader.ts';
 import { offsetsAt, offsetsAtPlace } from './reading.ts';
-
-const HEARTBEAT_MS = 2000;
-const REBALANCE_TIMEOUT_MS = 60_000;
-/** Metadata of our commits: offsets without it were set by another program. */
-const OURS = 'threadkeeper';
-/** Pause between two commits for Kafka's tools. */
-const TELL_MS = 500;
 
 export interface GroupOptions extends Pick<KafkaOptions, 'prefetchBytes' | 'unsettledBytesMax' | 'sessionTimeoutMs'> {
   readonly group: string;
@@ -29,12 +23,6 @@ export interface GroupOptions extends Pick<KafkaOptions, 'prefetchBytes' | 'unse
   readonly onClosed: () => void;
   /** Resolves once the topic exists. */
   readonly whenOpen: Promise<TopicLayout>;
-}
-
-interface CommittedAtKafka {
-  readonly partition: number;
-  readonly offset: number;
-  readonly isOurs: boolean;
 }
 
 /** Joins a group. The subscription is the runtime's; Kafka supplies it with partitions and events. */
@@ -198,7 +186,7 @@ class GroupSupply {
   }
 
   /** The ensemble has no offsets for some partitions. That is worth a warning if the group is not new. */
-  async #warnOfEarlierUse(committed: readonly CommittedAtKafka[]): Promise<void> {
+  async #warnOfEarlierUse(committed: readonly ListedOffset[]): Promise<void> {
     if (this.#hasWarned) return;
     const { topic, context } = this.#cluster;
     const isInherited = committed.some(({ isOurs }) => isOurs);
@@ -255,7 +243,6 @@ class GroupSupply {
   }
 
   async #joinOnce(): Promise<void> {
-    const { sessionTimeoutMs: sessionTimeout } = this.#options;
     const { topic, clients } = this.#cluster;
     const { signal } = this.#closing;
     if (this.#consumer !== null) {
@@ -269,10 +256,7 @@ class GroupSupply {
     const consumer = clients.consumer({
       clientId: clientIdOf(neighbours?.ownId, this.#ensemble),
       groupId: this.#groupId,
-      sessionTimeout,
-      heartbeatInterval: Math.min(HEARTBEAT_MS, sessionTimeout / 3),
-      // The client refuses one that is shorter than the session.
-      rebalanceTimeout: Math.max(REBALANCE_TIMEOUT_MS, sessionTimeout),
+      ...sessionOptionsOf(this.#options.sessionTimeoutMs),
       partitionAssigner: this.#options.spreads ? assignSpread : assignBySubscription,
       protocols: [
         protocolOf(() => ({ partitions: this.#assigned, count: this.#partitions, givesWay: this.#givesWay })),
@@ -372,51 +356,23 @@ class GroupSupply {
   }
 
   async #commit(offsets: ReadonlyMap<number, number>): Promise<void> {
-    const { consumer, coordinator } = this.#joined();
-    const partitions = Array.from(offsets, ([partitionIndex, offset]) => {
-      return { partitionIndex, committedOffset: BigInt(offset), committedLeaderEpoch: -1, committedMetadata: OURS };
-    });
-    const { groupId, generationId, memberId } = consumer;
-    const topics = [{ name: this.#cluster.topic, partitions }];
-    const request: offsetCommitV9.OffsetCommitRequest = [groupId, generationId, memberId, null, topics];
-    await callBroker(consumer, 'OffsetCommit', coordinator, request);
+    await commitOffsets(joinedAs(this.#consumer), [{ topic: this.#cluster.topic, offsets }]);
   }
 
   /**
    * The group's offsets in Kafka. Those that are not ours were set by its tools, or by a program that used this group
    * before.
    */
-  async #committed(partitions: readonly number[]): Promise<readonly CommittedAtKafka[]> {
-    const { consumer, coordinator } = this.#joined();
-    const topics = [{ name: this.#cluster.topic, partitionIndexes: [...partitions] }];
-    const group = { groupId: consumer.groupId, memberId: null, memberEpoch: -1, topics };
-    const request: offsetFetchV9.OffsetFetchRequest = [[group], true];
-    const { groups } = await callBroker<typeof request, offsetFetchV9.OffsetFetchResponse>(
-      consumer,
-      'OffsetFetch',
-      coordinator,
-      request,
-    );
-    const found = groups.flatMap((one) => one.topics.flatMap(({ partitions: all }) => all));
-    return found.flatMap(({ partitionIndex: partition, committedOffset, metadata }) => {
-      return committedOffset < 0n ? [] : [{ partition, offset: Number(committedOffset), isOurs: metadata === OURS }];
-    });
-  }
-
-  #joined(): { readonly consumer: Consumer; readonly coordinator: number } {
-    const consumer = this.#consumer;
-    if (consumer === null || consumer.coordinatorId === null) throw new Error('the group is being joined');
-    return { consumer, coordinator: consumer.coordinatorId };
+  async #committed(partitions: readonly number[]): Promise<readonly ListedOffset[]> {
+    const { consumer, coordinator } = joinedAs(this.#consumer);
+    const query = { groupId: this.#groupId, coordinator, topic: this.#cluster.topic, partitions };
+    return await fetchOffsets((name, node, request) => callBroker(consumer, name, node, request), query);
   }
 
   async #leave(): Promise<void> {
     const consumer = this.#consumer;
     this.#consumer = null;
-    // Without an answer the group waits for the session to end.
-    await consumer?.close().catch(() => {
-      consumer.memberId = null;
-      return consumer.close();
-    });
+    if (consumer !== null) await closeMember(consumer);
   }
 
   async #close(): Promise<void> {

@@ -42,6 +42,10 @@ export function parseClientId(clientId: string): Record<'process' | 'ensemble', 
   return { process, ensemble };
 }
 
+export function isOfOtherApp(clientId: string, ensemble: string): boolean {
+  return (parseClientId(clientId).ensemble ?? ensemble) !== ensemble;
+}
+
 interface GroupCheck {
   /** Its name in Kafka. */
   readonly groupId: string;
@@ -55,9 +59,7 @@ export async function refuseOtherApps(cluster: KafkaCluster, check: GroupCheck):
   const { groupId, ensemble, sessionTimeoutMs, signal } = check;
   const { clock, log } = cluster.context;
   const findOther = async () =>
-    (await cluster.describeGroup(groupId)).members.find(
-      ({ clientId }) => (parseClientId(clientId).ensemble ?? ensemble) !== ensemble,
-    );
+    (await cluster.describeGroup(groupId)).members.find(({ clientId }) => isOfOtherApp(clientId, ensemble));
   let other = await findOther();
   if (other === undefined) return;
   const waitMs = sessionTimeoutMs + REMOVAL_MS;

@@ -5,6 +5,8 @@ import {
   type CloudEvent,
   type ExternalMember,
   type ExternalTopic,
+  type ListedMember,
+  type ListedReader,
   type Propagator,
   type Restore,
   type ScannedEvents,
@@ -12,6 +14,7 @@ import {
   SerialQueue,
   type StepContext,
   type Subscription,
+  type TopicAddress,
   type TopicCursor,
   type TransactionPart,
 } from 'threadkeeper/plugin';
@@ -22,6 +25,7 @@ import { openCursor, scanFrom } from './cursor.ts';
 import { DecidedScans } from './decided-scans.ts';
 import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
+import { listedOffsets, MergeMember } from './listed-member.ts';
 import type { KafkaOptions } from './options.ts';
 import { readEnsembleId, refuseOtherApps } from './other-apps.ts';
 import type { OwnPurpose } from './own-topics.ts';
@@ -105,6 +109,15 @@ class KafkaTopic implements Propagator {
     },
     writeFault: (signal) => this.#cluster.writeFault(signal),
     checkGroup: (group, signal) => this.#checkGroup(group, signal),
+    listing: {
+      address: () => this.#address(),
+      offsetsOf: async (group, topic, signal) => {
+        const offsets = await listedOffsets(this.#cluster, { group, topic, signal });
+        // If the backup is older than the group, the copy of its offsets counts work that the restore has undone.
+        return this.#groups.restore ? offsets.filter(({ isOurs }) => !isOurs) : offsets;
+      },
+      join: (group, reader) => this.#joinListed(group, reader),
+    },
     // A program may take any number of events before it settles one.
     join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>
       this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
@@ -156,7 +169,7 @@ class KafkaTopic implements Propagator {
   readonly #undo: StateUndo | null;
   readonly #claim: SplitClaim | null;
   readonly #followers: Followers;
-  readonly #subscriptions = new Set<Subscription>();
+  readonly #subscriptions = new Set<Subscription | ListedMember>();
   /** Events get their partitions in the order of the calls. */
   readonly #publishes = new SerialQueue();
   #hasTakenOver = false;
@@ -373,6 +386,19 @@ class KafkaTopic implements Propagator {
     });
     this.#subscriptions.add(joined.member);
     return joined;
+  }
+
+  #joinListed(group: string, reader: ListedReader): ListedMember {
+    const onClosed = (): void => void this.#subscriptions.delete(member);
+    const options = { ...this.#options, group, reader, whenOpen: this.#whenOpen, onClosed };
+    const member: ListedMember = new MergeMember(this.#cluster, this.#groups, options);
+    this.#subscriptions.add(member);
+    return member;
+  }
+
+  #address(): TopicAddress | null {
+    const { clusterId: cluster, topic: name, topicId, partitionCount: partitions } = this.#cluster;
+    return partitions === null ? null : { cluster, name, topicId, partitions };
   }
 
   async #open(): Promise<TopicLayout> {

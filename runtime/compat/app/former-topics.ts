@@ -60,6 +60,15 @@ function mergingOf(pipelines: Pipelines, topic: string) {
   return pipelines.isUnstored(topic) ? pipelines.declared.find((one) => one.topic === topic) : undefined;
 }
 
+/** @throws RangeError if another process runs that topic's merge, which would notice a seek only at its next commit */
+export function checkMergesHere(pipelines: Pipelines, topic: string): void {
+  const merging = mergingOf(pipelines, topic);
+  if (merging !== undefined && pipelines.services.sharing?.leases.has(merging.storedName) === false)
+    throw new RangeError(
+      `another process reads the inputs of pipeline ${merging.name}: run this command on its machine, with its --pid`,
+    );
+}
+
 /** Moves that group, which for a merged topic means all inputs. @returns null for any other group */
 export async function seekFormerGroup(
   pipelines: Pipelines,

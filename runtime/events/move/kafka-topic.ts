@@ -287,7 +287,7 @@ export class KafkaTopic implements MoveSide {
           return combinePlaces(known, { offset: offset ?? 0, ahead: [] });
         return offset === null ? null : { offset, ahead: [] };
       });
-      return { group, positions };
+      return { group, positions, isOnlyAtBroker: !own.has(group) };
     });
     return groups.filter(({ positions }) => positions.some((position) => position !== null));
   }
@@ -421,6 +421,7 @@ export class KafkaSource extends KafkaTopic {
 }
 
 export class KafkaTarget extends KafkaTopic implements MoveTarget {
+  readonly listsMerges = true;
   places: readonly number[] = [];
   #producer: Producer | null = null;
   /** Begun, and nothing sent in it. */

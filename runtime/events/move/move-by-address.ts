@@ -26,6 +26,8 @@ export interface MoveRequest {
 export interface MoveContext extends WaitContext {
   readonly log: EventLog;
   readonly nowMs: () => number;
+  /** The stored names of the definitions that merge. */
+  readonly merging?: readonly string[];
 }
 
 export interface FinishedMove extends MoveReport {

@@ -24,10 +24,18 @@ export interface MovedTopic {
   translate(offsets: readonly number[]): Promise<readonly number[]>;
 }
 
-/** It goes by what is stored, because this process may not have the pipelines. */
-export async function moveMerges(znodes: EventZnodes, { sourceId, targetId, translate }: MovedTopic): Promise<void> {
+/**
+ * It goes by what is stored, because this process may not have the pipelines.
+ * @returns by pipeline, the offsets in the copy of each definition that reads the topic without storing its events again
+ */
+export async function moveMerges(
+  znodes: EventZnodes,
+  { sourceId, targetId, translate }: MovedTopic,
+): Promise<ReadonlyMap<string, readonly number[]>> {
+  const ofDefinitions = new Map<string, readonly number[]>();
   for (const pipeline of await znodes.children(PIPELINES_PATH)) {
-    const { merged } = mergePositionIn(await readJson(znodes, `${PIPELINES_PATH}/${pipeline}/checkpoint`));
+    const checkpoint = mergePositionIn(await readJson(znodes, `${PIPELINES_PATH}/${pipeline}/checkpoint`));
+    const { merged } = checkpoint;
     if (merged.length === 0) continue;
     const path = movedInputsPath(pipeline);
     const found = positionIn(sourceId, merged, movedInputsIn(await readJson(znodes, path)));
@@ -35,7 +43,9 @@ export async function moveMerges(znodes: EventZnodes, { sourceId, targetId, tran
     const { stored, position } = found;
     const copy = { topic: stored.topic, topicId: targetId, ...(await translated(position, translate)) };
     await replace(znodes, path, stored.topic, [...new Set([copy, position, stored])]);
+    if ('count' in checkpoint) ofDefinitions.set(pipeline, copy.offsets);
   }
+  return ofDefinitions;
 }
 
 async function translated({ offsets, ahead = [] }: InputPosition, translate: MovedTopic['translate']) {

@@ -4,6 +4,8 @@ import type { GroupPosition } from '../../../core/events/groups/offset-tracker.t
 import type { Deletion, RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 
 export interface MovedGroup {
+  /** Whether only Kafka has its offsets, and the ensemble has none. */
+  readonly isOnlyAtBroker?: boolean;
   readonly group: string;
   /** What it has committed, by partition; null: nothing. */
   readonly positions: readonly (GroupPosition | null)[];
@@ -47,6 +49,8 @@ export interface CopiedRecords {
 }
 
 export interface MoveTarget extends MoveSide {
+  /** Whether a definition that merges has a group here. */
+  readonly listsMerges?: boolean;
   /** For each partition, the first source offset that has not been copied. */
   readonly places: readonly number[];
   /** The most bytes of one partition in one `append`; null: any record fits. */

@@ -68,6 +68,8 @@ interface CopyOptions extends ComparedSides {
   readonly target: MoveTarget;
   /** Where merges have their positions. */
   readonly znodes?: EventZnodes;
+  /** The stored names of the definitions that merge. Others may still have a position from when they did. */
+  readonly merging?: readonly string[];
 }
 
 export class TopicCopy {
@@ -126,15 +128,7 @@ export class TopicCopy {
    */
   async finish(groups: 'forward' | 'exact'): Promise<MoveReport> {
     const { source, target } = this.#options;
-    const known = new Map((groups === 'exact' ? [] : await target.groups()).map((one) => [one.group, one]));
-    const outcomes: GroupOutcome[] = [];
-    for (const one of await source.groups()) {
-      const { group } = one;
-      const positions = await this.#positionsOf(one, known.get(group));
-      const problem = await target.setOffsets({ group, positions });
-      outcomes.push({ group, problem, ...((await this.#hasMissed(one)) && { hasMissed: true }) });
-    }
-    await this.#movePositions();
+    const outcomes = await this.#moveGroups(groups, await this.#movePositions());
     const partitions = this.#partitions;
     const erasedThere = sum(partitions.map((one) => one.erasedThere));
     return {
@@ -153,18 +147,41 @@ export class TopicCopy {
     };
   }
 
-  async #movePositions(): Promise<void> {
-    const { source, target, znodes } = this.#options;
+  /** On Kafka, a definition that merges has a group with a copy of its position (E675). On the event log it has none. */
+  async #moveGroups(mode: 'forward' | 'exact', merges: ReadonlyMap<string, readonly GroupPosition[]>) {
+    const { source, target } = this.#options;
+    const known = new Map((mode === 'exact' ? [] : await target.groups()).map((one) => [one.group, one]));
+    const listed = new Map(mode === 'exact' && target.listsMerges ? merges : []);
+    const outcomes: GroupOutcome[] = [];
+    for (const one of await source.groups()) {
+      const { group } = one;
+      if (one.isOnlyAtBroker && merges.has(group)) continue;
+      const moved = await this.#positionsOf(one, known.get(group));
+      // It has read this topic itself, before a deploy made it merge.
+      const positions = listed.get(group)?.map((place, at) => combinePlaces(place, moved[at] ?? place)) ?? moved;
+      listed.delete(group);
+      const problem = await target.setOffsets({ group, positions });
+      outcomes.push({ group, problem, ...((await this.#hasMissed(one)) && { hasMissed: true }) });
+    }
+    // If another app has such a group, the next start says so.
+    for (const [group, positions] of listed) await target.setOffsets({ group, positions });
+    return outcomes;
+  }
+
+  /** @returns where each definition that merges continues in the copy */
+  async #movePositions(): Promise<ReadonlyMap<string, readonly GroupPosition[]>> {
+    const { source, target, znodes, merging = [] } = this.#options;
     const translate = async (offsets: readonly number[]): Promise<readonly number[]> => {
       const moved: number[] = [];
       for (const [partition, comparison] of this.#partitions.entries())
         moved.push((await comparison.positionOf({ offset: offsets[partition] ?? 0, ahead: [] })).offset);
       return moved;
     };
-    if (znodes === undefined) return;
+    if (znodes === undefined) return new Map();
     const moved = { sourceId: source.id, targetId: target.id, translate };
-    await moveMerges(znodes, moved);
+    const definitions = [...(await moveMerges(znodes, moved))].filter(([name]) => merging.includes(name));
     await moveGrowths(znodes, moved);
+    return new Map(definitions.map(([name, offsets]) => [name, offsets.map((offset) => ({ offset, ahead: [] }))]));
   }
 
   async *#compare(): AsyncGenerator<MoveProgress> {

@@ -31,6 +31,8 @@ export interface OrderedInputs {
   ends(of: 'all' | 'at brokers'): Promise<InputEnds>;
   /** Null unless this process reads them. */
   settled(): readonly InputPosition[] | null;
+  /** Null unless this process should read them, and cannot tell where to begin. */
+  readonly heldBecause: string | null;
 }
 
 export interface NotingSubscription extends Subscription {

@@ -9,6 +9,8 @@ import { eventually } from '../../support/eventually.ts';
 import { assert } from '../../support/suite.ts';
 import { readValues, sales, TABLES, type Table, type Values, valuesAfter } from './shop.ts';
 
+const PROGRAM = join(import.meta.dirname, 'shop-program.js');
+
 export interface ShopOptions extends Omit<AppOptions, 'config'> {
   readonly config?: object;
   readonly cwd: string;
@@ -35,8 +37,8 @@ export class ShopProcess {
   readonly #loaded: Promise<unknown>;
   #calls = 0;
 
-  constructor(root: string, options: ShopOptions, { env = {}, execArgv = [] as string[] } = {}) {
-    const [program, { cwd }] = [join(import.meta.dirname, 'shop-program.js'), options];
+  constructor(root: string, options: ShopOptions, { env = {}, execArgv = [] as string[], program = PROGRAM } = {}) {
+    const { cwd } = options;
     mkdirSync(cwd, { recursive: true });
     const place = { cwd, silent: true, env: { ...process.env, ...env }, execArgv };
     this.#child = fork(program, [root, JSON.stringify(options)], place);

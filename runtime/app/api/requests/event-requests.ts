@@ -10,6 +10,7 @@ import { derived, type Field, flag, list, number, oneOf, optional, text } from '
 import { parseTime } from '../../../../core/kit/written-time.ts';
 import {
   checkHasPast,
+  checkMergesHere,
   formerGroupOf,
   growsNothing,
   seekFormerGroup,
@@ -167,9 +168,10 @@ export const EVENT_REQUESTS = {
       // After a rename, the pipeline's name would create a group that nothing reads.
       const pipeline = host.pipelines.config.pipelines.find((one) => one.name === params.group && one.topic === topic);
       const group = pipeline?.storedName ?? params.group;
-      const log = await host.eventLog();
+      if (!host.hasEventLog) checkMergesHere(host.pipelines, topic);
       const former = await seekFormerGroup(host.pipelines, { topic, group, to });
       if (former !== null) return former;
+      const log = await host.eventLog();
       if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
       let isBack = false;
       await host.pipelines.seekAlone(async () => {

@@ -90,7 +90,8 @@ export async function* moveOne(
   const name = address.topic ?? topic;
   // A copy from Kafka under another name is a topic of its own. One to Kafka must not open a topic that is closed.
   const isNoted = direction === 'to' ? !(known && isLogStale(known)) : known !== undefined || name === topic;
-  for await (const piece of withoutErases(pipelines, moveByAddress(request, context))) {
+  const merging = await mergingIn(context);
+  for await (const piece of withoutErases(pipelines, moveByAddress(request, { ...context, merging }))) {
     if (piece.type === 'report' && isNoted) {
       const move: TopicMove = { to: 'kafka', step: 'copied', address: shown(address), name };
       await places.change(pipelines, (moves) =>
@@ -111,6 +112,12 @@ export async function* moveAll(request: AllRequest, context: CommandContext): As
   } finally {
     await move.close().finally(end);
   }
+}
+
+/** The stored names of the definitions that merge, also of those that this process lacks. */
+async function mergingIn({ log }: MoveContext): Promise<readonly string[]> {
+  const { entries } = await readCatalog(log.znodes);
+  return entries.flatMap(({ storedName, topic }) => (topic === mergedTopicOf(storedName) ? storedName : []));
 }
 
 async function* withoutErases<Piece>(pipelines: Pipelines, copy: AsyncGenerator<Piece>): AsyncGenerator<Piece> {
@@ -253,7 +260,8 @@ class MoveOfAll {
           `group ${group} has members at ${target.name}: stop them first. A killed process stays a member until its session expires`,
         );
     }
-    const copy = new TopicCopy({ ...this.#context, source, target, znodes: this.#context.log.znodes });
+    const merging = await mergingIn(this.#context);
+    const copy = new TopicCopy({ ...this.#context, source, target, merging, znodes: this.#context.log.znodes });
     for await (const progress of copy.check()) yield { ...progress, topic };
     this.#copies.set(topic, copy);
     return target.places.some((place) => place > 0);
@@ -353,10 +361,8 @@ class MoveOfAll {
 
   /** A definition's merged topic may store nothing. The catalog still has it as that pipeline's place, so it moves with the state. */
   async #mergedBeside(topics: readonly string[]): Promise<readonly string[]> {
-    const { entries } = await readCatalog(this.#context.log.znodes);
-    return entries.flatMap(({ storedName, topic }) =>
-      topic === mergedTopicOf(storedName) && topics.includes(stateTopicOf(storedName)) ? topic : [],
-    );
+    const merging = await mergingIn(this.#context);
+    return merging.filter((name) => topics.includes(stateTopicOf(name))).map(mergedTopicOf);
   }
 
   /** A client's transaction that began before the topic was closed may still commit. */

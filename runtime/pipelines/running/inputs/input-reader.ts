@@ -40,6 +40,12 @@ const NO_ASSIGNMENTS: ReadonlyMap<number, number> = new Map();
 
 type Claim = ConstructorParameters<typeof StoredPosition>[1];
 
+interface ReadingListener {
+  readonly onEvents: () => void;
+  /** The stored position has changed. */
+  readonly onMoved: () => void;
+}
+
 export class Reading {
   readonly ledger: InputLedger;
   readonly stored: StoredPosition;
@@ -56,13 +62,18 @@ export class Reading {
   readonly #batches = new Fifo<{ readonly next: number; readonly bytes: number }>();
   #bytes = 0;
 
-  constructor(place: PositionPlace, claim: Claim, assignment: number, onEvents: () => void) {
+  constructor(place: PositionPlace, claim: Claim, assignment: number, { onEvents, onMoved }: ReadingListener) {
     this.ledger = new InputLedger(claim.position);
     this.assignments = new Map([[0, assignment]]);
     this.#assignment = assignment;
     this.#onEvents = onEvents;
     const position = () => this.ledger.positionWith([]);
-    this.stored = new StoredPosition(place, claim, { position, onTaken: () => this.end(), signal: this.signal });
+    this.stored = new StoredPosition(place, claim, {
+      position,
+      onTaken: () => this.end(),
+      onMoved,
+      signal: this.signal,
+    });
   }
 
   /** Aborted when it ends. */
@@ -151,12 +162,14 @@ export interface ReaderOptions {
   readonly isShared: boolean;
   readonly copy: DemandedCopy;
   readonly ends: OrderedInputs['ends'];
+  readonly onMoved: () => void;
+  readonly onClosed: () => Promise<void>;
 }
 
 export interface ReadingRequest {
   readonly lease: GeneratorLease | null;
   /** Where to begin, for the stored position. */
-  readonly begin: (found: FoundPosition) => MergePosition;
+  readonly begin: (found: FoundPosition) => FoundPosition;
   /** How many offsets of the inputs have no number yet. */
   readonly unread: () => Promise<number>;
   readonly signal: AbortSignal;
@@ -164,7 +177,7 @@ export interface ReadingRequest {
 
 export class InputReader implements NotingSubscription {
   readonly positions: Positions;
-  readonly inputs: OrderedInputs;
+  readonly inputs: OrderedInputs & { heldBecause: string | null };
   reading: Reading | null = null;
   readonly #options: ReaderOptions;
   readonly #closing = sharedAbort();
@@ -174,12 +187,15 @@ export class InputReader implements NotingSubscription {
   #unread = async (): Promise<number> => 0;
   #assignment = 0;
   #isPaused = false;
+  /** Null unless another app may be using the same state. */
+  #otherApp: Promise<void> | null = null;
   #wake = (): void => {};
 
   constructor(options: ReaderOptions) {
     this.#options = options;
     this.#begun = new Promise((resolve) => (this.#onBegun = resolve));
-    this.inputs = { ends: options.ends, settled: () => this.reading?.ledger.positionWith([]).merged ?? null };
+    const settled = () => this.reading?.ledger.positionWith([]).merged ?? null;
+    this.inputs = { ends: options.ends, settled, heldBecause: null };
     this.positions = {
       get stateTopic() {
         // With a copy, no commit is a batch.
@@ -192,7 +208,7 @@ export class InputReader implements NotingSubscription {
 
   /** Ends the present reading, and begins one at the stored position. @throws FencedError once the lease is lost */
   async begin({ lease, begin, unread, signal: stopping }: ReadingRequest): Promise<Reading> {
-    const { place } = this.#options;
+    const { place, onMoved } = this.#options;
     const signal = sharedSignal(stopping, this.#closing.signal);
     this.reading?.end();
     await this.#options.copy.load();
@@ -204,13 +220,25 @@ export class InputReader implements NotingSubscription {
     }
     signal.throwIfAborted();
     this.#assignment += 1;
-    const reading = new Reading(place, claim, this.#assignment, () => this.#wake());
+    const reading = new Reading(place, claim, this.#assignment, { onEvents: () => this.#wake(), onMoved });
     lease?.signal.addEventListener('abort', () => reading.end(), { once: true, signal: reading.signal });
     reading.signal.addEventListener('abort', () => this.#assign(null), { once: true });
     this.#unread = unread;
     this.#assign(reading);
     this.#onBegun();
+    onMoved();
     return reading;
+  }
+
+  /** Lets a start of the app continue, although no reading has begun. */
+  beginLater(): void {
+    this.#onBegun();
+  }
+
+  /** No event is pulled until that resolves. If it rejects, so do all pulls. */
+  waitForOtherApp(gone: Promise<void>): void {
+    this.#otherApp = gone;
+    this.#wake();
   }
 
   #assign(reading: Reading | null): void {
@@ -220,11 +248,21 @@ export class InputReader implements NotingSubscription {
 
   async pull(max: number): Promise<readonly Delivery[] | null> {
     while (!this.#closing.signal.aborted) {
+      if (this.#otherApp !== null) await this.#untilAlone(this.#otherApp);
+      if (this.#closing.signal.aborted) break;
       const deliveries = this.#isPaused ? [] : (this.reading?.take(max) ?? []);
       if (deliveries.length > 0) return deliveries;
       await new Promise<void>((resolve) => (this.#wake = resolve));
     }
     return null;
+  }
+
+  async #untilAlone(gone: Promise<void>): Promise<void> {
+    const { signal } = this.#closing;
+    await raceAbort(gone, signal).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+    });
+    if (this.#otherApp === gone) this.#otherApp = null;
   }
 
   /** A reading that has ended settles nothing, as its events come again. */
@@ -284,5 +322,6 @@ export class InputReader implements NotingSubscription {
     this.#closing.abort(new Error('the pipeline was closed'));
     this.reading?.end();
     this.#wake();
+    await this.#options.onClosed();
   }
 }

@@ -10,6 +10,7 @@ import type { InputEnds } from '../../../../core/events/groups/input-ends.ts';
 import type { MergePosition } from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
+import type { ListedMember } from '../../../../core/hooks/listed-group.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import type { GroupMove } from '../../../../core/hooks/topic-rewind.ts';
@@ -25,6 +26,7 @@ import type { Topics } from '../../base/topics/topics.ts';
 import { checkpointPath } from '../../event-path/source/checkpoint.ts';
 import type { Feeders } from '../feeders/feeders.ts';
 import { INPUTS_ID, InputReader } from './input-reader.ts';
+import { joinListedGroup } from './listed-position.ts';
 import { changePosition, type FoundPosition, type PositionPlace, readCheckpointOf } from './stored-position.ts';
 
 interface InputServices {
@@ -64,6 +66,11 @@ class Inputs {
   readonly place: PositionPlace;
   /** Null until the pipeline has joined. A reprocess replaces it. */
   reader: InputReader | null = null;
+  /** Its group at the broker. It outlasts a reprocess, which would otherwise wait for a rebalance. */
+  #member: ListedMember | null = null;
+  #leaving: Promise<void> | null = null;
+  #otherApp: Promise<void> | null = null;
+  readonly #group: string;
   readonly #topic: string;
   readonly #services: InputServices;
 
@@ -72,6 +79,7 @@ class Inputs {
     const { topics, znodes, seams } = services;
     const state = topics.named(stateTopicOf(storedName));
     this.place = { path: checkpointPath(storedName), state, znodes, seams, batches: new SerialQueue() };
+    this.#group = storedName;
     this.#topic = topic;
     this.#services = services;
   }
@@ -104,22 +112,74 @@ class Inputs {
       const copy = skippingCopy(found, this.#topic).merged.filter(({ topic }) => topic === this.#topic);
       return { merged: [...moved, ...copy], seen: found.seen, count: found.count ?? 0 };
     };
+    for (const { topic, offsets } of moved) await this.#moveEarlierGroup(topics.named(topic), offsets);
     for (let conflicts = 1; (await changePosition(this.place, { change, fences: [], signal })) === null; conflicts += 1)
       await pauseAfter(conflicts, seams, signal);
+    this.#member?.onMoved();
     this.reader?.reading?.endForSeek();
   }
 
+  /** The merge skips what the pipeline has read itself, before a deploy made it merge. */
+  async #moveEarlierGroup({ propagator: { rewind } }: Topic, offsets: readonly number[]): Promise<void> {
+    const { seams, closing: signal } = this.#services;
+    if (rewind === undefined || !(await rewind.offsetsOf?.(this.#group, signal))?.length) return;
+    const move = { group: this.#group, offsets, fence: { type: 'check', path: '/', version: -1 } } as const;
+    for (let conflicts = 1; (await rewind.moveGroup(move, signal)) === 'conflict'; conflicts += 1)
+      await pauseAfter(conflicts, seams, signal);
+  }
+
   subscribe(): InputReader {
-    const isShared = this.#services.sharing !== null;
-    this.reader = new InputReader({ copy: this.copy, place: this.place, isShared, ends: (of) => this.#endsOf(of) });
-    return this.reader;
+    const reader: InputReader = new InputReader({
+      copy: this.copy,
+      place: this.place,
+      isShared: this.#services.sharing !== null,
+      ends: (of) => this.#endsOf(of),
+      onMoved: () => this.#member?.onMoved(),
+      onClosed: async () => {
+        if (this.reader === reader && !this.#isReprocessed) await this.#leaveGroup();
+      },
+    });
+    this.reader = reader;
+    if (this.#leaving !== null) [this.#member, this.#otherApp, this.#leaving] = [null, null, null];
+    this.#member ??= this.#joinGroup();
+    if (this.#otherApp !== null) reader.waitForOtherApp(this.#otherApp);
+    return reader;
+  }
+
+  #joinGroup(): ListedMember | null {
+    const { topics } = this.#services;
+    let inputs: readonly Topic[] = [];
+    return joinListedGroup({
+      group: this.#group,
+      place: this.place,
+      // A pipeline that a reload removes still has to copy its last position.
+      inputs: () => (inputs = this.#names.length === 0 ? inputs : this.#names.flatMap((one) => topics.get(one) ?? [])),
+      onOtherApp: (gone) => {
+        this.#otherApp = gone;
+        this.reader?.waitForOtherApp(gone);
+      },
+    });
+  }
+
+  #leaveGroup(): Promise<void> {
+    this.#leaving ??= this.#member?.close() ?? Promise.resolve();
+    return this.#leaving;
+  }
+
+  get #isReprocessed(): boolean {
+    const { pipelines, feeders } = this.#services;
+    const name = pipelines().find(({ config }) => config.topic === this.#topic)?.config.name ?? '';
+    return feeders().host.byName.get(name)?.reprocess != null;
   }
 
   /** A reload may have changed the inputs. */
+  get #names(): readonly string[] {
+    return this.#services.pipelines().flatMap(({ config }) => (config.topic === this.#topic ? inputsOf(config) : []));
+  }
+
   async #endsOf(of: 'all' | 'at brokers'): Promise<InputEnds> {
-    const { pipelines, topics, feeders, closing } = this.#services;
-    const inputs = pipelines().flatMap(({ config }) => (config.topic === this.#topic ? inputsOf(config) : []));
-    const asked = inputs.filter((name) => of === 'all' || topics.get(name)?.broker !== undefined);
+    const { topics, feeders, closing } = this.#services;
+    const asked = this.#names.filter((name) => of === 'all' || topics.get(name)?.broker !== undefined);
     const extents = await feeders().extentsOf(asked, closing);
     return [
       placeInCopy(this.#topic),
@@ -133,7 +193,9 @@ class Inputs {
       const { merged, seen } = skippingCopy(found, this.#topic);
       return { merged, seen, count: found.count ?? 0 };
     };
-    return (await changePosition(this.place, { change, fences: [fence], signal })) === null ? 'conflict' : 'committed';
+    const changed = await changePosition(this.place, { change, fences: [fence], signal });
+    this.#member?.onMoved();
+    return changed === null ? 'conflict' : 'committed';
   }
 }
 

@@ -46,6 +46,11 @@ interface Stamp {
 
 export type FoundPosition = MergePosition & Stamp;
 
+/** False also for the checkpoint of a generator that the pipeline had before. */
+export function hasPosition({ count, merged }: FoundPosition): boolean {
+  return count !== undefined || merged.length > 0;
+}
+
 interface Found {
   readonly position: FoundPosition;
   /** -1 if the znode is missing. */
@@ -121,12 +126,12 @@ export async function changePosition<Changed extends object>(
 /** Takes the position for a new reader. @returns null after a conflict */
 export function claimPosition(
   place: PositionPlace,
-  { change, fences, signal }: Omit<Change<never>, 'change'> & { change(found: FoundPosition): MergePosition },
+  { change, fences, signal }: Omit<Change<never>, 'change'> & { change(found: FoundPosition): FoundPosition },
 ) {
   const owner = Math.floor(place.seams.random() * 2 ** 48).toString(36);
   const claim = async (found: FoundPosition) => {
-    const { merged, seen } = change(found);
-    const { count = 0, serial = 0 } = found;
+    const { merged, seen, count = found.count ?? 0 } = change(found);
+    const { serial = 0 } = found;
     return { merged, seen, count, owner, serial: serial + 1, notesFrom: await notesFromNow(place, signal) };
   };
   return changePosition(place, { change: claim, fences, signal });
@@ -139,6 +144,8 @@ export interface PositionUser {
   readonly position: () => SettledPosition;
   /** Another reader, or a reprocess, has taken the position. */
   readonly onTaken: () => void;
+  /** The stored position has changed. */
+  readonly onMoved: () => void;
   /** Aborted when the reader ends. */
   readonly signal: AbortSignal;
 }
@@ -197,6 +204,7 @@ export class StoredPosition {
       this.#commits += 1;
       this.#count = position.count;
       onCommitted();
+      this.#user.onMoved();
       if (this.#notesFrom !== undefined) this.saveSoon();
     };
     const end = (act: () => void) => (): void => {
@@ -261,6 +269,7 @@ export class StoredPosition {
     if ((await write(this.#place, [op], signal)) === 'conflict') return false;
     [this.#version, this.#saved, this.#notesFrom, this.#commits] = [version + 1, text, notesFrom, 0];
     this.#serial += 1;
+    this.#user.onMoved();
     return true;
   }
 

@@ -440,7 +440,7 @@ function checkMergedTopics({ config }: CheckedPipeline, plugin: string, { topics
 }
 
 function generatorContextOf(
-  { config }: CheckedPipeline,
+  { config, operators }: CheckedPipeline,
   { topic, lease }: { readonly topic: Topic; readonly lease: GeneratorLease | null },
   services: PipelineServices,
 ): StepContext {
@@ -448,7 +448,9 @@ function generatorContextOf(
   const batchSize = batchSizeFor(topic, config);
   const mergeTopics = (request: MergeRequest) => {
     const facts = { topic: topic.name, round: services.rounds.of(config.storedName), pipelines: services.pipelines };
-    if (topic instanceof InputsTopic) return feedSteps({ config, request, topic, lease, round: facts.round }, services);
+    const storesState = operators.some(({ recipe }) => recipe.stateless !== true || recipe.keptTables?.length);
+    if (topic instanceof InputsTopic)
+      return feedSteps({ config, request, topic, lease, storesState, round: facts.round }, services);
     void warnOfAppendTime(topic, seams);
     // A hook's throw fails its whole batch, and the events that it adds need room in the same transaction.
     const eventsMax = services.hooks.generated.isUsed()

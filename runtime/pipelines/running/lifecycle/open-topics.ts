@@ -112,7 +112,7 @@ function warnOfLostLetters({ config }: CheckedPipeline, services: PipelineServic
 }
 
 async function checkGroup({ config }: CheckedPipeline, { topics, closing }: PipelineServices): Promise<void> {
-  await topics.named(config.topic).propagator.external?.checkGroup?.(config.storedName, closing);
+  await topics.named(config.topic).broker?.checkGroup?.(config.storedName, closing);
 }
 
 type Survey = NonNullable<StepContext['survey']>;

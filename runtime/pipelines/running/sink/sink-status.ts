@@ -33,6 +33,7 @@ interface ReportedSink extends SinkState {
   readonly work: WorkMeter;
   readonly limits: HandlingConfig['limits'];
   readonly inFlight: number;
+  readonly heldBecause: string | null;
 }
 
 export class SinkReport {
@@ -162,7 +163,7 @@ export class SinkReport {
     const waitingLetters = this.#parts.waitingLetters?.sign;
     const largeState = this.#parts.options.runner.states?.largeState ?? this.#largeKeys();
     const splitState = this.#sink.growth?.splitState;
-    const heldBecause = this.#parts.options.runner.states?.heldBecause;
+    const { heldBecause } = this.#sink;
     return {
       streaks,
       ...(heldBecause && { heldBecause }),

@@ -91,7 +91,7 @@ export class Sink implements IntakeReader {
 
   /** Why its operators wait for a deploy or a reprocess; otherwise null. */
   get heldBecause(): string | null {
-    return this.#options.runner.states?.heldBecause ?? null;
+    return this.#options.runner.states?.heldBecause ?? this.intake.subscription.inputs?.heldBecause ?? null;
   }
 
   get hasWaitingResults(): boolean {
