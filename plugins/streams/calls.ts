@@ -7,7 +7,7 @@ import type { CloudEvent } from 'threadkeeper/plugin';
 import { bytesOf } from '../../core/events/operators/state-values.ts';
 import type { CallingStep, Prepared, PrepareScope } from '../../core/hooks/step-calls.ts';
 import type { Node, Source } from './graph.ts';
-import type { Item } from './item.ts';
+import { type Item, withKey } from './item.ts';
 import { type ChainRun, inStep, type RunningStep } from './pass.ts';
 import type { Step, StepScope } from './step.ts';
 import type { CallPlan } from './steps/map-async.ts';
@@ -15,49 +15,73 @@ import type { CallPlan } from './steps/map-async.ts';
 /** The most that one batch takes from one event. */
 const VALUES_MAX = 4000;
 const ITEM_BYTES = 200;
+const NO_RUNS: PreparedEvent['runs'] = [];
 
 export interface PreparedEvent extends Prepared {
-  /** By the position of their `from`. */
-  readonly runs: ReadonlyMap<number, ChainRun>;
+  /** One for each `from` that leads to a call. */
+  readonly runs: readonly (ChainRun & { readonly fromAt: number })[];
 }
 
 interface Link extends RunningStep {
   readonly calling: CallingStep | null;
 }
 
+interface Chain {
+  readonly links: readonly Link[];
+  readonly lastAt: number;
+  /** Those of an event that stays one value all the way. Most do, and share these. */
+  readonly usualCounts: ChainRun['counts'];
+}
+
 export class CallChains {
   readonly steps: readonly CallingStep[];
   /** By the position of their `from`. */
-  readonly #chains: ReadonlyMap<number, readonly Link[]>;
+  readonly #chains = new Map<number, Chain>();
 
   constructor(steps: readonly RunningStep[]) {
-    const chains = steps.filter(({ node }) => node.kind === 'from').map(({ node }) => chainFrom(node, steps));
-    this.#chains = new Map(chains.flatMap((chain) => (chain[0] === undefined ? [] : [[chain[0].node.at, chain]])));
-    this.steps = chains.flat().flatMap(({ calling }) => calling ?? []);
+    for (const { node } of steps) {
+      const links = node.kind === 'from' ? linksFrom(node, steps) : [];
+      const last = links.at(-1);
+      if (last !== undefined)
+        this.#chains.set(node.at, { links, lastAt: last.node.at, usualCounts: countsOf(links, []) });
+    }
+    this.steps = [...this.#chains.values()].flatMap(({ links }) => links.flatMap(({ calling }) => calling ?? []));
   }
 
   /** Never rejects. @param sources  those that read the event */
   async prepare(event: CloudEvent, sources: readonly Source[], scope: PrepareScope): Promise<PreparedEvent> {
-    const runs = new Map<number, ChainRun>();
+    let runs: PreparedEvent['runs'] = NO_RUNS;
     let bytes = 0;
     try {
-      for (const { at, plan } of sources) {
-        const chain = this.#chains.get(at);
+      for (const { at: fromAt, plan } of sources) {
+        const chain = this.#chains.get(fromAt);
         if (chain === undefined) continue;
         const read = inStep(`from ${plan.topic}`, () => plan.read(event, scope.nowMs));
-        const run = await runChain(chain, read, scope);
-        runs.set(at, run);
-        for (const { value } of run.results) bytes += ITEM_BYTES + bytesOf(value);
+        // A function may change its item, and the clock needs the time that `from` has read.
+        let items: readonly Item[] = [withKey(read, read.key)];
+        const sizes: number[] = [];
+        for (const { node, step, calling } of chain.links) {
+          const plan = node.plan as CallPlan;
+          if (calling === null) items = inStep(node.name, () => applyToAll(step, items));
+          else if (items.length === 1) items = [await callFor(items[0] as Item, plan, calling, scope)];
+          else items = await Promise.all(items.map((item) => callFor(item, plan, calling, scope)));
+          sizes.push(items.length);
+        }
+        const counts = sizes.every((size) => size === 1) ? chain.usualCounts : countsOf(chain.links, sizes);
+        const run = { fromAt, read, counts, lastAt: chain.lastAt, results: items };
+        // It stays until the commit, and `push` would reserve room for 16 more.
+        runs = runs.length === 0 ? [run] : [...runs, run];
+        for (const { value } of items) bytes += ITEM_BYTES + bytesOf(value);
       }
       return { runs, bytes };
     } catch (error) {
-      return { runs: new Map(), bytes: 0, failure: { error } };
+      return { runs: NO_RUNS, bytes: 0, failure: { error } };
     }
   }
 }
 
 /** From this `from` to the last `mapAsync` behind it. Empty if there is none. */
-function chainFrom(source: Node, steps: readonly RunningStep[]): readonly Link[] {
+function linksFrom(source: Node, steps: readonly RunningStep[]): readonly Link[] {
   const chain: Link[] = [];
   for (let running = steps[source.at]; running !== undefined; ) {
     const { name, kind, plan, consumers } = running.node;
@@ -68,17 +92,9 @@ function chainFrom(source: Node, steps: readonly RunningStep[]): readonly Link[]
   return chain.slice(0, chain.findLastIndex(({ calling }) => calling !== null) + 1);
 }
 
-async function runChain(chain: readonly Link[], read: Item, scope: PrepareScope): Promise<ChainRun> {
-  const counts: [number, number, number][] = [];
-  let items: readonly Item[] = [{ ...read }];
-  for (const { node, step, calling } of chain) {
-    const into = items.length;
-    if (calling === null) items = inStep(node.name, () => applyToAll(step, items));
-    else items = await Promise.all(items.map((item) => callFor(item, node.plan as CallPlan, calling, scope)));
-    counts.push([node.at, into, items.length]);
-  }
-  const [lastAt = -1] = counts.pop() ?? [];
-  return { read, counts, lastAt, results: items };
+/** @param sizes  how many values have come out of each step. Default 1 */
+function countsOf(links: readonly Link[], sizes: readonly number[]): ChainRun['counts'] {
+  return links.slice(0, -1).map(({ node }, index) => [node.at, sizes[index - 1] ?? 1, sizes[index] ?? 1]);
 }
 
 function callFor(item: Item, plan: CallPlan, step: CallingStep, scope: PrepareScope): Promise<Item> {

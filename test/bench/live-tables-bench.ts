@@ -1,4 +1,4 @@
-/** What examples/analytics costs, and how well `mapAsync` fills its slots. */
+/** What examples/analytics costs, how well `mapAsync` fills its slots, and what it costs. */
 
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,13 +12,14 @@ import type { BenchOptions } from './options.ts';
 import { recordSection } from './record.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
 
-const SIZES = { import: 100_000, live: 10, calls: 8000 };
-const QUICK_SIZES = { import: 2000, live: 1, calls: 500 };
+const SIZES = { import: 100_000, live: 10, calls: 8000, instant: 100_000 };
+const QUICK_SIZES = { import: 2000, live: 1, calls: 500, instant: 2000 };
 const ROWS = {
   import: ['processor time for each imported hit, µs', 'aim: 60'],
   disk: ['disk beyond the input topic after the import, % of that topic', 'floor: at most 100'],
   live: ['ten hits per second over HTTP, % of a core', 'aim: 5'],
   calls: ['`mapAsync` with calls of 10 ms, % of what its 16 slots allow', 'aim: 90'],
+  instant: ['processor time that an instant `mapAsync` adds to each event, µs', 'aim: 10'],
 };
 
 type Figures = Partial<Record<string, number>>;
@@ -26,7 +27,7 @@ type Figures = Partial<Record<string, number>>;
 export async function liveTablesBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
   const sizes = options.isQuick ? QUICK_SIZES : SIZES;
-  const sides = (['import', 'live', 'calls'] as const).filter((side) => side.includes(options.only));
+  const sides = (['import', 'live', 'calls', 'instant'] as const).filter((side) => side.includes(options.only));
   const all: Figures[] = [];
   for (let run = 0; run < options.repeats; run += 1)
     for (const side of sides) all.push(await measure(side, sizes[side], options.directory));

@@ -6,11 +6,14 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineApp } from 'threadkeeper';
-import { definePipeline } from 'threadkeeper/streams';
+import { definePipeline, type Stream } from 'threadkeeper/streams';
 import { accessLogOf, countryOf, importExample, seededHits } from '../programs/analytics-hits.ts';
+import { spreadOf } from './spread.ts';
+import { publish, workOff } from './streams/backlogs.ts';
 
 const CONCURRENCY = 16;
 const CALL_MS = 10;
+const INSTANT_ROUNDS = 3;
 
 async function microsOf(work: () => Promise<unknown>): Promise<number> {
   const before = process.cpuUsage();
@@ -71,7 +74,26 @@ async function call(count: number): Promise<number> {
   return (100 * made * CALL_MS) / CONCURRENCY / tookMs;
 }
 
-const SIDES = { import: importLog, live: serve, calls: call };
+/** What a call that returns at once adds to each stored event. Two definitions take turns, and the first round warms them up. */
+async function callInstantly(count: number): Promise<number> {
+  const sum = (prices: Stream<unknown>) =>
+    prices.scan((total, bid) => total + (bid as { price: number }).price, 0).keep();
+  const plain = definePipeline('plain', (from) => sum(from('bids')));
+  const calling = definePipeline('calling', (from) => sum(from('bids').mapAsync(async (bid) => bid)));
+  const app = defineApp({ handlers: [plain, calling], config: { topics: { bids: { partitions: 4 } } } });
+  for (const { name } of [plain, calling]) await app.pause(name);
+  const added: number[] = [];
+  for (let round = 0; round <= INSTANT_ROUNDS; round += 1) {
+    await publish(app, 'bids', count, (at) => ({ type: 'bid', partitionkey: String(at % 1000), data: { price: at } }));
+    added.push((await workOff(app, ['calling'])) - (await workOff(app, ['plain'])));
+  }
+  const [expected, found] = [await app.stateOf(plain, '1'), await app.stateOf(calling, '1')];
+  await app.stop();
+  if (!expected || found !== expected) throw new Error(`the total is ${found} with mapAsync, and ${expected} without`);
+  return (spreadOf(added.slice(1))?.median ?? Number.NaN) / count;
+}
+
+const SIDES = { import: importLog, live: serve, calls: call, instant: callInstantly };
 export type Side = keyof typeof SIDES;
 
 const [side, size] = process.argv.slice(2);

@@ -76,7 +76,8 @@ export const HELP = `npm run bench -- <name> [options]
               the processor time and the bytes of each of 1, 2 and 4 restarted processes on Apache Kafka (--only window or 'new key').
               --baseline measures that checkout instead
   tenants     reading a backlog of 100,000 into the index (--only read), and 1,000,000 waiting jobs or tasks (--only memory)
-  live-tables examples/analytics: an import and its disk (--only import), ten hits per second (live); the slots of mapAsync (calls)
+  live-tables examples/analytics: an import and its disk (--only import), ten hits per second (live); the slots of mapAsync (calls),
+              and its cost (instant)
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
               Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).

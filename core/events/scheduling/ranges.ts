@@ -12,12 +12,15 @@ import { type KeyQueues, queueOf } from './key-queue.ts';
 import { PendingEvent } from './pending-event.ts';
 
 type Matcher = (event: PendingEvent) => boolean;
+/** The range itself has become the first of its parts. */
+type CutListener = (range: PendingEvent, parts: readonly PendingEvent[]) => void;
 
 export class Ranges {
   readonly #queues: KeyQueues;
   readonly #cancelled: Set<PendingEvent>;
   /** The cancels that have come while a range was in progress. They apply to each event that leaves it. */
   readonly #cancels = new WeakMap<PendingEvent, readonly Matcher[]>();
+  readonly #listeners = new Set<CutListener>();
   #isOn = false;
 
   /** @param cancelled  see `Scheduler` */
@@ -34,6 +37,12 @@ export class Ranges {
   set isOn(isOn: boolean) {
     if (this.#isOn && !isOn) this.unpackWaiting();
     this.#isOn = isOn;
+  }
+
+  /** @returns a function that ends this */
+  watchCuts(listener: CutListener): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   /** Leaves so many events in the range. @returns the others */
@@ -85,6 +94,7 @@ export class Ranges {
       all.push(next);
     }
     if (cancels !== undefined) for (const one of all) this.#applyCancels(one, cancels);
+    for (const listener of this.#listeners) listener(pending, all);
     return all;
   }
 

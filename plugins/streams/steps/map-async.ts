@@ -5,8 +5,8 @@ import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
 import type { CallingStep } from '../../../core/hooks/step-calls.ts';
 import { derived, written } from '../../../core/kit/fields.ts';
-import { contextOf, type Item, keepsRecord, withValue } from '../item.ts';
-import { passed, type StepKind, type StepPlan, validated } from '../step.ts';
+import { type Item, ItemContext, keepsRecord, withOwnValue, withValue } from '../item.ts';
+import { parametersOf, passed, type StepKind, type StepPlan, validated } from '../step.ts';
 import type { CallContext } from '../types.ts';
 import { stateless } from './stateless.ts';
 
@@ -27,12 +27,14 @@ export const mapAsync = {
   plan(given: unknown, options: unknown = {}): CallPlan {
     if (typeof given !== 'function') throw new TypeError(`expected a function as its argument, found ${typeof given}`);
     const { retry = {}, ...limits } = validated(OPTIONS, options);
+    const takesContext = parametersOf(given) > 1;
     return {
       ...stateless(passed),
       settings: { ...limits, retry },
       async call(item, attempt) {
-        const own = { ...item, value: copyOf(item.value) };
-        const result: unknown = await given(own.value, callContextOf(own, attempt));
+        const own = withOwnValue(item);
+        const context = new ItemCallContext(own, attempt);
+        const result: unknown = await given(own.value, takesContext ? withOwnMembers(context) : context);
         if (result === undefined)
           throw new NonRetryableError('its function has returned undefined. For no value, return null');
         // The result may come from a cache, which can change before the batch runs.
@@ -42,16 +44,29 @@ export const mapAsync = {
   },
 } satisfies StepKind;
 
-function callContextOf(item: Item, attempt: { readonly signal: AbortSignal }): CallContext {
-  const context = contextOf(item);
+class ItemCallContext extends ItemContext implements CallContext {
+  readonly #attempt: { readonly signal: AbortSignal };
+
+  constructor(item: Item, attempt: { readonly signal: AbortSignal }) {
+    super(item);
+    this.#attempt = attempt;
+  }
+
+  get signal(): AbortSignal {
+    return this.#attempt.signal;
+  }
+}
+
+/** So that a spread of the context has all of them. That costs more than an instant call. */
+function withOwnMembers(context: CallContext): CallContext {
   return {
-    key: item.key,
-    time: item.timeMs,
+    key: context.key,
+    time: context.time,
     get event() {
       return context.event;
     },
     get signal() {
-      return attempt.signal;
+      return context.signal;
     },
   };
 }

@@ -198,8 +198,7 @@ export class Executor implements RunSource, CommitListener {
 
   /** Whether something has to see each event by itself (E641). */
   get #isEachWatched(): boolean {
-    const { observers, timeline, guard, runner } = this.#options;
-    if (runner.calls) return true;
+    const { observers, timeline, guard } = this.#options;
     if (observers?.starting() || observers?.handled() || this.#scheduler.onFinished !== null) return true;
     return timeline?.isOn === true || guard?.looksAtEach === true;
   }

@@ -5,11 +5,13 @@
  *     committing … ─▶ running … ─▶ prepared … ─▶ calling or prepared … ─▶ frontier ─▶ not begun …
  *
  * The executor begins a queue's next event, after all its checks. From there, this follows the queue while there are free slots.
+ * A batch takes the first events of a range, as far as they are prepared.
  * Bound: the events that have begun and are not committed take `BYTES_MAX`, plus the results of the open calls.
  */
 
 import { clearImmediate, setImmediate } from 'node:timers';
-import { bytesOf } from '../../../../core/events/operators/state-values.ts';
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import { DeliveredRange, eventsIn } from '../../../../core/events/records/event-range.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import type { Prepared, StepCalls } from '../../../../core/hooks/step-calls.ts';
@@ -18,18 +20,14 @@ import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { EventProgress } from '../../base/handler/event-progress.ts';
 import type { InspectedRow, RunnerCalls, RunnerLoad } from '../../base/handler/handler-runner.ts';
 import type { Outcome } from '../../base/handler/outcome.ts';
+import { BegunEvents } from './begun-events.ts';
 import type { CallOptions } from './call-slots.ts';
 import { type CallingEvent, EventCalls } from './event-calls.ts';
 
 const BYTES_MAX = 16 << 20;
 
-interface Begun {
-  readonly calling: CallingEvent;
-  bytes: number;
-}
-
 interface AheadOptions extends CallOptions {
-  readonly scheduler: Pick<Scheduler, 'hold' | 'isLeaving' | 'totals'>;
+  readonly scheduler: Pick<Scheduler, 'hold' | 'isLeaving' | 'totals' | 'ranges'>;
 }
 
 export class CallsAhead implements RunnerCalls {
@@ -37,8 +35,10 @@ export class CallsAhead implements RunnerCalls {
   onChange = (): void => {};
   readonly events: EventCalls;
   readonly #options: AheadOptions;
-  readonly #begun = new Map<PendingEvent, Begun>();
-  /** By partition: the last event that has begun. They take turns in the order of this map. */
+  readonly #isRemote: boolean;
+  readonly #stopWatching: () => void;
+  readonly #begun = new Map<PendingEvent, BegunEvents>();
+  /** By partition: the event or range with the last event that has begun. They take turns in the order of this map. */
   readonly #frontiers = new Map<number, PendingEvent>();
   /** The next events of their queues, each with the function that lets its queue continue. */
   readonly #awaited = new Map<PendingEvent, () => void>();
@@ -54,6 +54,8 @@ export class CallsAhead implements RunnerCalls {
   constructor(steps: StepCalls, options: AheadOptions) {
     this.#options = options;
     this.events = new EventCalls(steps, options, () => this.#changeSoon());
+    this.#isRemote = steps.remoteContexts !== undefined;
+    this.#stopWatching = options.scheduler.ranges.watchCuts((range, parts) => this.#onCut(range, parts));
   }
 
   get isBusy(): boolean {
@@ -79,13 +81,15 @@ export class CallsAhead implements RunnerCalls {
 
   /** Whether events of the partition have begun their calls, and not their batch. A propagator may not count those in its lag. */
   waitsIn(partition: number): boolean {
-    for (const event of this.#begun.keys()) if (event.partition === partition && event.status === 'queued') return true;
+    for (const [event, { begun }] of this.#begun)
+      if (event.partition === partition && event.status === 'queued' && begun.length > 0) return true;
     return false;
   }
 
   inspect(key: string): readonly Omit<InspectedRow, 'operator'>[] {
-    return [...this.#begun].flatMap(([{ partition }, { calling }]) =>
-      calling.inspect(key).map((item) => ({ ...item, partition })),
+    const all = [...this.#begun].sort(([a], [b]) => a.sequence - b.sequence);
+    return all.flatMap(([{ partition }, { begun }]) =>
+      begun.flatMap((calling) => calling.inspect(key)).map((item) => ({ ...item, partition })),
     );
   }
 
@@ -93,8 +97,8 @@ export class CallsAhead implements RunnerCalls {
     this.#mayBegin = mayBegin;
     this.#forgetFinished();
     for (const [event, release] of this.#awaited) {
-      const begun = this.#begun.get(event);
-      const waits = begun === undefined ? !mayBegin : begun.calling.prepared === null;
+      const first = this.#firstOf(event);
+      const waits = first === undefined ? !mayBegin : first.prepared === null;
       if (waits && event.status === 'queued') continue;
       this.#awaited.delete(event);
       release();
@@ -109,11 +113,11 @@ export class CallsAhead implements RunnerCalls {
   }
 
   holds(next: PendingEvent): boolean {
-    if (this.#mayBegin && !this.#begun.has(next)) {
-      this.#begin(next);
+    if (this.#mayBegin && this.#firstOf(next) === undefined) {
+      this.#beginNextOf(next);
       this.#fill();
     }
-    if (this.#begun.get(next)?.calling.prepared != null) return false;
+    if (this.#firstOf(next)?.prepared != null) return false;
     this.#awaited.set(next, this.#options.scheduler.hold(next));
     return true;
   }
@@ -121,21 +125,23 @@ export class CallsAhead implements RunnerCalls {
   countPrepared(first: PendingEvent, max: number): number {
     let count = 0;
     for (let at: PendingEvent | null = first; at !== null && count < max; at = at.next) {
-      if (this.#begun.get(at)?.calling.prepared == null) break;
-      count += 1;
+      const prepared = this.#begun.get(at)?.prepared ?? 0;
+      count += prepared;
+      if (prepared < at.count) break;
     }
-    return count;
+    return Math.min(count, max);
   }
 
-  /** For an event of a batch. */
-  preparedFor(event: PendingEvent): readonly Prepared[] {
-    const prepared = this.#begun.get(event)?.calling.prepared;
-    invariant(prepared != null, 'E650: an event starts once its calls have ended');
-    return [prepared];
+  /** For an event or a range of a batch. A worker thread gets a range quicker as bytes, and this thread has decoded it already. */
+  inputOf(pending: PendingEvent): { readonly events: Delivery; readonly prepared: readonly Prepared[] } {
+    const own = this.#begun.get(pending);
+    invariant(own?.prepared === pending.count, 'E650: an event starts once its calls have ended');
+    const events = pending.isRange && !this.#isRemote ? new DeliveredRange(own.deliveries) : pending.delivery;
+    return { events, prepared: own.begun.map(({ prepared }) => prepared as Prepared) };
   }
 
   hasFailedCall(event: PendingEvent): boolean {
-    return this.#begun.get(event)?.calling.callError != null;
+    return this.#firstOf(event)?.callError != null;
   }
 
   /** An event that has failed for good is called again if someone releases it. */
@@ -146,11 +152,13 @@ export class CallsAhead implements RunnerCalls {
 
   /** Those that are not prepared yet begin again later, without having used an attempt. */
   abort(matches: (event: PendingEvent) => boolean, reason: string): void {
-    const open = [...this.#begun].filter(([, { calling }]) => calling.prepared === null).map(([event]) => event);
-    this.#forget(
-      open.filter((event) => event.status === 'done' || matches(event)),
-      reason,
-    );
+    const isOpen = (event: PendingEvent): boolean => this.#begun.get(event)?.hasOpenCalls === true;
+    const { ranges } = this.#options.scheduler;
+    const matching = [...this.#begun.keys()].filter((one) => isOpen(one) && (one.status === 'done' || matches(one)));
+    // The other events of a range keep their results.
+    const events = matching.flatMap((one) => (one.status === 'done' ? one : ranges.unpack(one)));
+    const open = events.filter(isOpen).sort((a, b) => a.sequence - b.sequence);
+    this.#forget(open, reason);
   }
 
   /** The results of these partitions have ended with their thread. Their events begin again. */
@@ -164,6 +172,7 @@ export class CallsAhead implements RunnerCalls {
 
   close(reason: Error): void {
     this.#mayBegin = false;
+    this.#stopWatching();
     this.events.close(reason);
     if (this.#change !== null) clearImmediate(this.#change);
     this.#change = null;
@@ -174,11 +183,11 @@ export class CallsAhead implements RunnerCalls {
     const { clock } = this.#options.seams;
     for (const last of this.#frontiers.values()) {
       if (!this.#mayBegin || this.#bytes >= BYTES_MAX || !this.events.hasRoom) return;
-      let { next } = last;
-      while (next !== null && this.#begun.has(next)) next = next.next;
+      let next: PendingEvent | null = last;
+      while (next !== null && this.#begun.get(next)?.begun.length === next.count) next = next.next;
       if (next === null || !this.#mayBeginAhead(next)) continue;
       if (isTurnOver(clock)) return this.#fillLater();
-      this.#begin(next);
+      this.#beginNextOf(next);
     }
   }
 
@@ -196,25 +205,66 @@ export class CallsAhead implements RunnerCalls {
     return status === 'queued' && !mayBeExpired && !scheduler.isLeaving(partition) && this.isOrdinary(event);
   }
 
-  #begin(event: PendingEvent): void {
-    const { delivery, partition } = event;
-    const calling = this.events.begin(delivery, ({ bytes }) => {
-      begun.bytes += bytes;
-      this.#bytes += bytes;
-      // Its dead letter counts the attempts of the call.
-      event.attempt = Math.max(event.attempt, calling.callError?.attempts ?? 1);
-      this.#fill();
-      this.#changeSoon();
-    });
-    const begun = { calling, bytes: bytesOf(delivery.event) };
+  #firstOf(pending: PendingEvent): CallingEvent | undefined {
+    return this.#begun.get(pending)?.begun[0];
+  }
+
+  #beginNextOf(pending: PendingEvent): void {
+    const { partition } = pending;
+    const own = this.#begun.get(pending) ?? new BegunEvents(eventsIn(pending.delivery));
+    if (own.begun.length === 0) this.#begun.set(pending, own);
+    const calling = this.events.begin(own.next as Delivery, this.#onPrepared);
+    own.begun.push(calling);
     // It is judged once, when its first step starts.
-    event.expiresAtMs = null;
-    this.#begun.set(event, begun);
-    this.#bytes += begun.bytes;
+    pending.expiresAtMs = null;
+    this.#bytes += calling.bytes;
     this.#frontiers.delete(partition);
-    this.#frontiers.set(partition, event);
+    this.#frontiers.set(partition, pending);
     // The sink has to know that it is busy.
     this.#changeSoon();
+  }
+
+  readonly #onPrepared = (calling: CallingEvent, { bytes }: Prepared): void => {
+    calling.bytes += bytes;
+    this.#bytes += bytes;
+    const attempts = calling.callError?.attempts ?? 1;
+    if (attempts > 1) {
+      // Its dead letter counts the attempts of the call.
+      const event = this.#cutOut(calling);
+      event.attempt = Math.max(event.attempt, attempts);
+    }
+    this.#fill();
+    this.#changeSoon();
+  };
+
+  /** Takes an event out of its range, if it is in one. */
+  #cutOut(calling: CallingEvent): PendingEvent {
+    const found = [...this.#begun].find(([, { begun }]) => begun.includes(calling));
+    invariant(found !== undefined, 'E650: the calls of an event that is forgotten are aborted');
+    const [pending, { begun, deliveries }] = found;
+    // It is dropped, and not forgotten yet.
+    if (!pending.isRange || pending.status === 'done') return pending;
+    const { ranges } = this.#options.scheduler;
+    const at = begun.indexOf(calling);
+    const event = at === 0 ? pending : ranges.split(pending, at);
+    if (event.count > 1) ranges.split(event, 1);
+    ranges.replace(event, deliveries[at] as Delivery);
+    return event;
+  }
+
+  /** Each part of a range takes the calls of its events along. */
+  #onCut(range: PendingEvent, parts: readonly PendingEvent[]): void {
+    const whole = this.#begun.get(range);
+    if (whole === undefined) return;
+    const isFrontier = this.#frontiers.get(range.partition) === range;
+    let from = 0;
+    for (const part of parts) {
+      const hasBegun = from < whole.begun.length;
+      if (hasBegun || part.isRange) this.#begun.set(part, whole.slice(from, from + part.count));
+      else this.#begun.delete(part);
+      if (hasBegun && isFrontier) this.#frontiers.set(part.partition, part);
+      from += part.count;
+    }
   }
 
   /** They are committed, erased or cancelled, or their partition has moved. */
@@ -230,13 +280,13 @@ export class CallsAhead implements RunnerCalls {
   #forget(events: readonly PendingEvent[], reason: string): void {
     const open: CallingEvent[] = [];
     for (const event of events) {
-      const begun = this.#begun.get(event);
-      if (begun === undefined) continue;
+      for (const calling of this.#begun.get(event)?.begun ?? []) {
+        this.#bytes -= calling.bytes;
+        if (calling.prepared === null) open.push(calling);
+        else calling.prepared.release?.();
+      }
       this.#begun.delete(event);
-      this.#bytes -= begun.bytes;
       if (this.#frontiers.get(event.partition) === event) this.#frontiers.delete(event.partition);
-      if (begun.calling.prepared === null) open.push(begun.calling);
-      else begun.calling.prepared.release?.();
     }
     if (open.length > 0) this.events.abort(open, new Error(reason));
   }

@@ -1,6 +1,8 @@
 /** Takes events through the calls of a definition, on the thread of its steps. It knows no scheduler, and no order among the events. */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { bytesOf } from '../../../../core/events/operators/state-values.ts';
 import type { CallCounts } from '../../../../core/events/operators/stream-status.ts';
 import { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
@@ -14,6 +16,12 @@ export class CallingEvent {
   calls: Call[] = [];
   /** Why nobody needs it any more. */
   aborted: Error | null = null;
+  /** An estimate of the memory that it holds. */
+  bytes: number;
+
+  constructor(event: CloudEvent) {
+    this.bytes = bytesOf(event);
+  }
 
   /** Null unless a call has failed it. */
   get callError(): CallError | null {
@@ -83,9 +91,9 @@ export class EventCalls {
   }
 
   /** @param onPrepared  is not called after `abort` */
-  begin(delivery: Delivery, onPrepared: (prepared: Prepared) => void): CallingEvent {
+  begin(delivery: Delivery, onPrepared: (calling: CallingEvent, prepared: Prepared) => void): CallingEvent {
     const { event, topic } = delivery;
-    const calling = new CallingEvent();
+    const calling = new CallingEvent(event);
     const call = <Result>(request: ValueCall<Result>) =>
       new Promise<Result>((resolve, reject) => {
         if (calling.aborted !== null) return reject(calling.aborted);
@@ -104,7 +112,7 @@ export class EventCalls {
         this.#open.delete(calling);
         calling.calls = [];
         calling.prepared = prepared;
-        onPrepared(prepared);
+        onPrepared(calling, prepared);
       });
     return calling;
   }

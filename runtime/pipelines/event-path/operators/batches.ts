@@ -53,7 +53,7 @@ export class Batches {
     const inputs = batch.map((one) => ({
       events: one.delivery,
       mayGiveUp: parts.failedEvents.mayGiveUp(one),
-      prepared: parts.calls?.preparedFor(one),
+      ...parts.calls?.inputOf(one),
     }));
     const states = await statesOf(parts, [...new Set(batch.map(({ partition }) => partition))]);
     if (states === null) return null;

@@ -25,7 +25,7 @@ import { type OwnTables, tableOf } from './own-tables.ts';
 import type { Place, Surroundings } from './surroundings.ts';
 
 /** For an event that has ended this thread twice. Its batch fails it before any step. */
-const NOTHING_PREPARED: Prepared = { bytes: 0 };
+const NOTHING_PREPARED: Prepared = { bytes: 0, failure: { error: new Error('it has ended its thread') } };
 
 interface WorkOptions {
   readonly parts: StepParts;
