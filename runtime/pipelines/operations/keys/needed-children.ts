@@ -2,7 +2,7 @@
 
 import type { RunOrigin } from '../../../../core/events/entries/run-kind.ts';
 import { committedKey } from '../../../../core/events/entries/viewed-key.ts';
-import { peersOf } from '../../running/lifecycle/make-pipeline.ts';
+import { peersOf } from '../../running/lifecycle/make-requests.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 
 const PARENTS_MAX = 100;

@@ -6,8 +6,8 @@ import { replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { updateJson } from '../../../events/shared/znodes.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
-import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { BaseServices } from '../../running/lifecycle/services.ts';
 import type { OtherProcesses, WritePause } from '../reprocess/other-processes.ts';
 import { type TopicGrowth, withStateMoves } from './state-moves.ts';
 import { PAUSE_MS_MAX, pauseOwnWrites } from './write-pause.ts';
@@ -118,10 +118,7 @@ async function whileStopped(attempt: Attempt, movers: StateMovers, add: () => Pr
   }
 }
 
-async function recordGrowth(
-  topic: string,
-  { topics, znodes, seams, closing: signal }: PipelineServices,
-): Promise<void> {
+async function recordGrowth(topic: string, { topics, znodes, seams, closing: signal }: BaseServices): Promise<void> {
   const { topicId = '', ends: offsets = [] } = (await topics.named(topic).propagator.bounds?.extent(signal)) ?? {};
   if (offsets.every((end) => end === 0)) return;
   const place = { znodes, path: growthsPath(topic), time: seams, signal };
@@ -132,7 +129,7 @@ async function recordGrowth(
 async function backlogProblem(
   read: () => ReturnType<Readers>,
   partitions: number,
-  { seams: { clock }, closing }: PipelineServices,
+  { seams: { clock }, closing }: BaseServices,
 ): Promise<string | null> {
   const lateMs = clock.elapsedMs() + CATCH_UP_MS;
   let ends: Offsets = {};

@@ -6,10 +6,10 @@ import { type PlanStep, withoutCode } from '../../../../core/events/plan/plan.ts
 import { isStored, type StepChanges, stepChanges } from '../../../../core/events/plan/step-changes.ts';
 import { describeChange } from '../../../../core/hooks/state-definition.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
-import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import { needsChangeLog } from '../../running/lifecycle/open-topics.ts';
+import type { BaseServices } from '../../running/lifecycle/services.ts';
 
-type Services = Pick<PipelineServices, 'topics'>;
+type Services = Pick<BaseServices, 'topics'>;
 
 const REPROCESS = '"threadkeeper events reprocess"';
 

@@ -24,11 +24,11 @@ import {
   checkLimits,
   joinGroup,
   lettersTopicOf,
-  logsFor,
   makeStages,
   type PipelineServices,
 } from '../../running/lifecycle/make-pipeline.ts';
 import type { Pipeline, Stages } from '../../running/lifecycle/pipeline.ts';
+import { logsFor } from '../../running/lifecycle/services.ts';
 import { isSameChain, lostState } from './operator-changes.ts';
 
 interface ReplacementOptions {

@@ -6,7 +6,7 @@ import { growthsIn, growthsPath } from '../../../../core/events/groups/growths.t
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import { retry } from '../../../kit/retry.ts';
-import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
+import type { BaseServices } from '../../running/lifecycle/services.ts';
 
 export interface Growths {
   /** Oldest first. */
@@ -14,7 +14,7 @@ export interface Growths {
   readonly warnings: readonly string[];
 }
 
-export async function growthsAfter(from: InputPosition, services: PipelineServices): Promise<Growths> {
+export async function growthsAfter(from: InputPosition, services: BaseServices): Promise<Growths> {
   const { znodes, seams, draining: signal } = services;
   const found = await retry(() => znodes.read(growthsPath(from.topic)), { time: seams, signal });
   const growths = growthsIn(jsonIn(found?.data ?? null), from.topicId).filter(({ offsets }) =>
@@ -30,7 +30,7 @@ export async function growthsAfter(from: InputPosition, services: PipelineServic
 }
 
 /** Looks at the first events of partition 0 in each span. They are the oldest, and every growth moves some of their keys. */
-async function hasStrays(starts: readonly InputPosition[], { topics, draining }: PipelineServices): Promise<boolean> {
+async function hasStrays(starts: readonly InputPosition[], { topics, draining }: BaseServices): Promise<boolean> {
   for (const [at, { topic, offsets }] of starts.entries()) {
     const next = starts[at + 1]?.offsets;
     const partitions = (next ?? starts[0]?.offsets ?? []).length;

@@ -22,8 +22,8 @@ import type { PipelineStore } from '../../base/state/pipeline-store.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { FoundPosition } from '../../running/inputs/stored-position.ts';
-import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
-import { ROUNDS_PATH, type StoredRound } from '../../running/lifecycle/rounds.ts';
+import { ROUNDS_PATH, type Rounds, type StoredRound } from '../../running/lifecycle/rounds.ts';
+import type { BaseServices, WriterServices } from '../../running/lifecycle/services.ts';
 
 const FOUND_MAX = 100_000;
 const COMMIT_MAX = 500;
@@ -36,7 +36,7 @@ export function accessTo({ name, propagator: { bounds, rewind } }: Topic): Topic
 }
 
 /** Turns the topics that a pending reprocess skips into positions, as far as this process has them. */
-export async function withEnds(stored: StoredRound, { topics, draining }: PipelineServices): Promise<StoredRound> {
+export async function withEnds(stored: StoredRound, { topics, draining }: BaseServices): Promise<StoredRound> {
   const { pending } = stored;
   if (pending?.skips === undefined) return stored;
   const ends = pending.skips
@@ -54,7 +54,7 @@ export async function withEnds(stored: StoredRound, { topics, draining }: Pipeli
 /** Call it after a reset. The deleted records stay on disk until compaction, and an erase can remove them sooner. */
 export async function emptiedEndOf(
   store: PipelineStore | null,
-  { topics, draining }: PipelineServices,
+  { topics, draining }: BaseServices,
 ): Promise<Pick<StoredRound, 'emptied'>> {
   const topic = store === null ? undefined : topics.get(store.topic.name);
   if (topic?.propagator.bounds === undefined || topic.propagator.external !== undefined) return {};
@@ -62,14 +62,18 @@ export async function emptiedEndOf(
   return { emptied: { topic: topic.name, topicId, offsets } };
 }
 
+interface ResetServices extends WriterServices {
+  readonly rounds: Rounds;
+}
+
 export class Reset {
   readonly #config: PipelineConfig;
-  readonly #services: PipelineServices;
+  readonly #services: ResetServices;
   readonly #check: ZnodeOp & { readonly version: number };
   readonly #writer: TransactionWriter;
   #isOutdated = false;
 
-  constructor(config: PipelineConfig, services: PipelineServices) {
+  constructor(config: PipelineConfig, services: ResetServices) {
     const { znodes, run, frameBytesMax, seams, sharing, rounds } = services;
     const pipeline = config.storedName;
     const marker = `/threadkeeper/pipelines/${pipeline}/reprocess${sharing === null ? '' : `@${sharing.process}`}`;

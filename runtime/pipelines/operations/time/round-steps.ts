@@ -15,9 +15,9 @@ import { PATIENCE } from '../../../../core/kit/retry.ts';
 import { retry } from '../../../kit/retry.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
-import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { StoredRound } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { BaseServices } from '../../running/lifecycle/services.ts';
 import { untilHandled } from '../keys/catch-up.ts';
 import { MOVING_STATE, type OtherProcesses } from '../reprocess/other-processes.ts';
 import { pausedError, untilClosed } from './closing.ts';
@@ -28,7 +28,7 @@ const RETRIES = { ...PATIENCE, delayMs: 100, maxDelayMs: 1000 };
 
 /** Tries until it succeeds or the process stops, and logs each new cause of a failure. Never rejects. */
 export async function untilDone(
-  { seams, draining: signal }: PipelineServices,
+  { seams, draining: signal }: BaseServices,
   what: string,
   attempt: () => Promise<void>,
 ): Promise<void> {

@@ -10,8 +10,8 @@ import { sumWork } from '../../../../core/events/scheduling/work.ts';
 import type { PipelineStatus } from '../../base/pipeline-status.ts';
 import type { MergeRun } from '../feeders/merge-run.ts';
 import { InputsTopic } from '../inputs/inputs-topic.ts';
-import type { PipelineServices } from './make-pipeline.ts';
 import type { Pipeline } from './pipeline.ts';
+import type { BaseServices } from './services.ts';
 
 /** Without `measure`, a topic is asked no more often than this. */
 const ASK_MS = 5000;
@@ -20,7 +20,7 @@ const STUCK_MS = 30_000;
 
 interface InputWatchOptions {
   readonly pipeline: Pipeline;
-  readonly services: Pick<PipelineServices, 'topics' | 'seams' | 'closing'>;
+  readonly services: Pick<BaseServices, 'topics' | 'seams' | 'closing'>;
   /** Null unless the pipeline's merge runs in this process. */
   readonly merge: () => MergeRun | null;
 }

@@ -5,162 +5,78 @@
  * what it got, even if a later pipeline fails. Source and sink are made separately, because a reload can replace each alone.
  */
 
-import { GROUPS_FORMAT } from '../../../../core/compat/formats.ts';
 import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
-import { mixerOf } from '../../../../core/events/plan/upstream.ts';
-import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
-import { deadLetterTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
-import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
-import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../core/hooks/steps.ts';
-import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
-import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
+import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
-import type { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
-import { type CopyServices, withTags } from '../../../compat/pipelines/merged-topic.ts';
+import { withTags } from '../../../compat/pipelines/merged-topic.ts';
 import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
-import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
-import { pipelineLog } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import { throttling } from '../../../events/shared/seams.ts';
-import type { Znodes } from '../../../events/shared/znodes.ts';
-import { LogThrottle } from '../../../kit/log-throttle.ts';
 import { reportingWait } from '../../../kit/plugin-phases.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
-import { threadBudget, workerLimitOf } from '../../../kit/thread-memory.ts';
-import {
-  type CheckedPipeline,
-  hasKeyState,
-  keptTablesOf,
-  lostStateWarning,
-  perKeyWarning,
-  stepThreadsOf,
-} from '../../base/config/check-pipelines.ts';
-import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from '../../base/config/sharing.ts';
+import { workerLimitOf } from '../../../kit/thread-memory.ts';
+import { type CheckedPipeline, hasKeyState, keptTablesOf, perKeyWarning } from '../../base/config/check-pipelines.ts';
+import { type GeneratorLease, placeOf, runsHere } from '../../base/config/sharing.ts';
 import { codeDigestOf } from '../../base/config/step-facts.ts';
-import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import { HandlerWatches } from '../../base/handler/watches.ts';
 import type { MemoryWatch } from '../../base/memory/memory-watch.ts';
-import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
-import { FormatGate, type RaiseFormat } from '../../base/state/format-gate.ts';
-import { KeyStates } from '../../base/state/key-states.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
-import { PipelineStore } from '../../base/state/pipeline-store.ts';
-import { StateTopic } from '../../base/state/state-topic.ts';
-import { OwnTopic } from '../../base/topics/own-topic.ts';
 import type { Topic } from '../../base/topics/topic.ts';
-import type { Topics } from '../../base/topics/topics.ts';
-import type { AroundCall } from '../../event-path/calls/call-slots.ts';
-import type { Replies } from '../../event-path/commit/committer.ts';
 import type { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
 import { DeadLetters, type LettersTopic } from '../../event-path/dead-letters/dead-letters.ts';
 import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
 import { Intake } from '../../event-path/intake/intake.ts';
-import type { Limiters } from '../../event-path/limiters.ts';
-import { makeOperatorRunner } from '../../event-path/operators/make-operator-runner.ts';
 import { OperatorRunner } from '../../event-path/operators/operator-runner.ts';
-import type { StepThreads } from '../../event-path/operators/runner-parts.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { GeneratorHealth } from '../../event-path/source/generator-health.ts';
 import { GeneratorWait } from '../../event-path/source/generator-wait.ts';
 import { Source } from '../../event-path/source/source.ts';
 import { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
-import { type TimelineClock, TimelineWriter } from '../../event-path/timeline-writer.ts';
-import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
+import { TimelineWriter } from '../../event-path/timeline-writer.ts';
 import { isFair } from '../../key-features/tenants/fairness.ts';
-import type { Feeders } from '../feeders/feeders.ts';
-import { PipelineHold } from '../feeders/hold.ts';
 import { withOutputRules } from '../feeders/merge-outputs.ts';
-import type { Merges } from '../feeders/merges.ts';
 import { feedSteps } from '../inputs/feed-steps.ts';
 import { InputsTopic } from '../inputs/inputs-topic.ts';
-import { type Requests, replyTopicFor } from '../requests.ts';
 import { batchWarnings } from '../sink/batch-settings.ts';
 import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
 import type { Advances } from './advances.ts';
 import type { PendingConversion } from './catalog-access.ts';
 import { followKept } from './follow-kept.ts';
+import { type KeyServices, makeStore, requireStore, showKeys } from './make-keys.ts';
+import { peersOf, type RequestServices, repliesOf } from './make-requests.ts';
+import { growthOf, makeStreamRunner, type StreamServices } from './make-streams.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
-import { replayClockOf } from './round-time.ts';
-import type { Rounds } from './rounds.ts';
+import { type BaseServices, contextOf, logsFor, ownTopic, writerOf } from './services.ts';
 import { inFlightMaxOf, SinkLimits } from './sink-limits.ts';
 
 const BATCH_SIZE = 256;
 const DURABLE_BATCH_SIZE = 1024;
 
-/** What all pipelines of a process share. */
-export interface PipelineServices {
-  readonly directory: string;
-  /** Where the stores of keys are; null: in memory. */
-  readonly storeDirectory: string | null;
+/** What all pipelines of a process share. Only what creates stages needs all of it: any other part asks for what it uses. */
+export interface PipelineServices extends KeyServices, RequestServices, StreamServices {
   /** For generators, with `backup.acknowledge`. */
   readonly untilBackedUp?: StepContext['untilBackedUp'];
-  readonly aroundCall?: AroundCall | undefined;
+  readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
   readonly memory: MemoryWatch;
   /** Null with a virtual clock. */
   readonly blocks: BlockWatch | null;
-  readonly znodes: Znodes;
-  /** For propagators that use the durable event log; null without an ensemble. */
-  readonly eventLog: EventLogAccess | null;
-  /** For propagators that use an external broker. Null without an ensemble. */
-  readonly brokerGroups: (() => Promise<BrokerGroups>) | null;
-  /** For generators that watch znodes; null without an ensemble. */
-  readonly tree: TreeAccess | null;
-  /** For handlers; null without an ensemble. */
-  readonly watch: WatchZnode | null;
-  readonly znodeSource: ZnodeSource | undefined;
-  readonly frameBytesMax: number;
-  readonly hooks: HookTable;
-  readonly seams: Seams;
-  readonly topics: Topics;
-  /** Opens one more topic with a pipeline's propagator, or finds it open. */
-  readonly openTopic: (
-    pipeline: CheckedPipeline,
-    name: string,
-    purpose: 'letters' | 'state' | 'replies',
-  ) => Promise<Topic>;
-  readonly raiseFormat: RaiseFormat;
-  readonly storedCopy: CopyServices['storedCopy'];
-  readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
-  readonly requests: Requests;
-  readonly redriveRequests: RequestPeers['redrive'];
-  readonly otherPools: RequestPeers['otherPools'];
-  /** The key states of the pipelines that have a handler with state or `keep`, by name. */
-  readonly keyStates: Map<string, KeyStates>;
+  readonly crashGuard: CrashGuard;
   /** By stored name. */
   readonly conversions: Map<string, PendingConversion>;
-  readonly keepTopics: KeepTopics;
   readonly pauses: Pauses;
-  readonly rounds: Rounds;
   readonly advances: Advances;
-  /** Those that run. A reload replaces the list. */
-  readonly pipelines: () => readonly CheckedPipeline[];
-  /** Both are created at their first use. */
-  readonly feeders: () => Feeders;
-  readonly merges: () => Merges;
-  readonly limiters: Limiters;
-  readonly timeline: TimelineClock;
-  readonly crashGuard: CrashGuard;
-  readonly notices: NoticeBoard;
-  /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
-  readonly run: string;
-  /** Null: no other process runs these pipelines. */
-  readonly sharing: Sharing | null;
-  /** Aborted to stop the generators. */
-  readonly draining: AbortSignal;
-  /** Aborted to end all waiting. */
-  readonly closing: AbortSignal;
 }
 
 export async function makePipeline(checked: CheckedPipeline, services: PipelineServices): Promise<Pipeline> {
@@ -205,28 +121,11 @@ interface StageParts {
 }
 
 /** The topic of the pipeline's dead letters; null: they are kept in memory only. @throws RangeError if it is not open */
-export function lettersTopicOf(checked: CheckedPipeline, services: PipelineServices): LettersTopic {
+export function lettersTopicOf(checked: CheckedPipeline, services: BaseServices): LettersTopic {
   const { storedName, topic, handling } = checked.config;
   if (handling.deadLetter !== null) return services.topics.named(handling.deadLetter.topic);
   const isDurable = services.topics.named(topic).canPrepare;
   return isDurable ? ownTopic(checked, { name: deadLetterTopicOf(storedName), purpose: 'letters' }, services) : null;
-}
-
-export function ownTopic(
-  checked: CheckedPipeline,
-  { name, purpose }: { readonly name: string; readonly purpose: 'letters' | 'state' },
-  { openTopic, topics, znodes, seams, closing }: PipelineServices,
-): OwnTopic {
-  const isOnBroker = async (): Promise<boolean> =>
-    (await topics.get(checked.config.topic)?.broker?.hasTopic?.(name, closing)) === true;
-  return new OwnTopic({
-    name,
-    open: () => openTopic(checked, name, purpose),
-    isOnBroker,
-    znodes,
-    seams,
-    signal: closing,
-  });
 }
 
 /** Joins the pipeline's consumer group; null if the pipeline does not read its topic, or not yet. */
@@ -296,58 +195,6 @@ export async function makeStages(
 /** During a conversion, only a generator that reads the inputs waits. The events of any other just stay in the topic. */
 export function sourceWaits({ config }: CheckedPipeline, { conversions }: PipelineServices): boolean {
   return conversions.has(config.storedName) && inputsOf(config).length > 0;
-}
-
-/** The services with a log that names the pipeline. */
-export function logsFor(pipeline: string, services: PipelineServices): PipelineServices {
-  const { seams, closing } = services;
-  const log = pipelineLog(seams.log, pipeline, new LogThrottle(throttling(seams, closing)));
-  return { ...services, seams: { ...seams, log } };
-}
-
-/** The context of a step, without the checkpoint of a generator. */
-export function contextOf(
-  pipeline: string,
-  topic: string,
-  { directory, seams, draining, eventLog, brokerGroups, tree, watch, znodeSource, sharing }: PipelineServices,
-): StepContext {
-  const { log, clock } = seams;
-  return {
-    pipeline,
-    topic,
-    directory,
-    log,
-    clock,
-    signal: draining,
-    checkpoint: null,
-    ...(eventLog === null ? {} : { eventLog }),
-    workAccount: () => threadBudget.workAccount(),
-    ...(brokerGroups === null ? {} : { brokerGroups }),
-    ...(tree === null ? {} : { tree }),
-    ...(watch === null ? {} : { watch, znodeSource }),
-    ...(sharing === null ? {} : { neighbours: sharing.neighbours }),
-  };
-}
-
-/** A writer of transactions. Each has its own marker below the pipeline's. */
-export function writerOf(
-  pipeline: string,
-  services: PipelineServices,
-  { part, subscription = null, lease = null }: WriterParts,
-): TransactionWriter {
-  const { znodes, run, frameBytesMax, seams, sharing } = services;
-  // Writers in several processes would wait for each other at one marker.
-  const own = part ?? (sharing === null ? null : `effects@${sharing.process}`);
-  const marker = own === null ? {} : { marker: `/threadkeeper/pipelines/${pipeline}/${own}` };
-  const fence = lease === null ? null : () => fenceOf(lease);
-  return new TransactionWriter({ znodes, pipeline, run, frameBytesMax, seams, subscription, fence, ...marker });
-}
-
-interface WriterParts {
-  readonly part: string | null;
-  readonly subscription?: CompleteSubscription | null;
-  /** Only its holder may write. Default null: every process may. */
-  readonly lease?: GeneratorLease | null;
 }
 
 interface SourceParts extends Pick<StageParts, 'topic' | 'letters'> {
@@ -565,26 +412,8 @@ async function makeSink(
   return { sink, growth, limits, states: known, orders, ready };
 }
 
-/** Null unless the operators have a change log, and their topic can grow. */
-async function growthOf(
-  { config }: CheckedPipeline,
-  { sink, runner: { links, states } }: { readonly sink: Sink; readonly runner: OperatorRunner },
-  services: PipelineServices,
-): Promise<SinkStage['growth']> {
-  const { subscription, store, topic } = sink.intake;
-  const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
-  if (!hasChangeLog || !subscription.hasAssignments || !topic.isStored || topic.propagator.bounds === undefined)
-    return null;
-  const { StateGrowth } = await import('../growth/state-growth.ts');
-  const part = `growth${services.sharing === null ? '' : `@${services.sharing.process}`}`;
-  const writer = writerOf(config.storedName, services, { part, subscription });
-  const round = services.rounds.of(config.storedName) ?? null;
-  const isReplaying = (): boolean => services.rounds.stopsOf(config.storedName) !== null;
-  return new StateGrowth({ config, sink, links, states, writer, round, isReplaying, services });
-}
-
 /** @throws PluginError if its topic does not allow its limits */
-export function checkLimits(checked: CheckedPipeline, intake: Intake, { seams }: PipelineServices): void {
+export function checkLimits(checked: CheckedPipeline, intake: Intake, { seams }: BaseServices): void {
   const { plugin, hook } = stepOf(checked);
   if (checked.handler !== null && isFair(checked.config.handling) && intake.store.kind === 'none') {
     const why = `limits.perTenant and priorities need an index of waiting events, and so a propagator such as log: ${whyNoStore(intake)}`;
@@ -592,94 +421,6 @@ export function checkLimits(checked: CheckedPipeline, intake: Intake, { seams }:
   }
   const warning = checked.handler && perKeyWarning(checked.handler);
   for (const text of [warning ?? [], checked.handler?.warnings ?? []].flat()) seams.log.warn(text);
-}
-
-export function peersOf({ requests, redriveRequests, otherPools, znodes, watch }: PipelineServices): RequestPeers {
-  return {
-    all: () => requests.sinks(),
-    stagesOf: (pipeline) => requests.sinksOf(pipeline).map(({ intake }) => intake),
-    replierOf: (topic, wanted) => requests.replierForTask(topic, wanted),
-    redrive: redriveRequests,
-    isKnown: async (pipeline) => (await znodes.read(`/threadkeeper/pipelines/${pipeline}`)) !== null,
-    watch,
-    otherPools,
-  };
-}
-
-function repliesOf(
-  checked: CheckedPipeline,
-  { canPrepare }: Topic,
-  { requests, seams, closing }: PipelineServices,
-): Replies {
-  const name = replyTopicFor(checked);
-  let hasWarned = false;
-  const open = async (): Promise<Topic | null> => {
-    try {
-      const topic = canPrepare ? await requests.topicOf(checked) : null;
-      return topic?.canPrepare === true ? topic : null;
-    } catch (error) {
-      // Otherwise one request would stop the pipeline.
-      if (!hasWarned && !closing.aborted)
-        seams.log.warn(`replies reach only this process, because topic ${name} cannot be created: ${String(error)}`);
-      hasWarned = true;
-      return null;
-    }
-  };
-  return {
-    topic: name,
-    dedupeMs: () => requests.dedupeMsOf(name),
-    needsTopic: (reply) => requests.needsTopic(reply),
-    open,
-    deliver: (reply) => requests.deliver(reply),
-    onErased: (keys) => requests.onErased(name, keys),
-  };
-}
-
-/** Lets programs read the keys of the new sink. */
-function showKeys(
-  { config: { name: pipeline, storedName }, handler, operators }: CheckedPipeline,
-  sink: Sink,
-  { keyStates, seams }: PipelineServices,
-): void {
-  // Readers follow a rename. Both names stay until the reload ends, because it may fail.
-  const known = keyStates.get(pipeline) ?? [...keyStates.values()].find((keys) => keys.storedName === storedName);
-  const view = handler === null ? KEPT_VIEW : handler.view;
-  const states = known ?? new KeyStates(storedName, sink.intake.store, view);
-  states.tables = keptTablesOf({ operators });
-  keyStates.set(pipeline, states);
-  if (known !== undefined) return known.attach(sink.intake.store, view);
-  if (sink.intake.store.kind === 'memory') seams.log.warn(lostStateWarning(sink.intake.topic.name));
-}
-
-function makeStore(
-  checked: CheckedPipeline,
-  {
-    topic: { canPrepare, propagator },
-    subscription,
-  }: { readonly topic: Topic; readonly subscription: CompleteSubscription },
-  services: PipelineServices,
-): PipelineStore {
-  const { storedName: pipeline } = checked.config;
-  const isDurable = canPrepare && propagator.canScan && subscription.isTransactional;
-  const kind = isDurable ? 'durable' : propagator.guarantee === 'at-most-once' ? 'memory' : 'none';
-  const topic = new StateTopic(
-    ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services),
-    services,
-  );
-  const { storeDirectory: directory, sharing, topics, seams } = services;
-  const format = new FormatGate(
-    (request) =>
-      services.raiseFormat(request.format === GROUPS_FORMAT ? { ...request, definition: pipeline } : request),
-    seams,
-  );
-  return new PipelineStore({ pipeline, kind, topic, format, directory, isShared: sharing !== null, topics, seams });
-}
-
-/** Rejects state on a topic that cannot store it. */
-async function requireStore(intake: Intake): Promise<void> {
-  const { kind, topic } = intake.store;
-  if (kind === 'none') throw new Error(`it has state, which needs a propagator such as log: ${whyNoStore(intake)}`);
-  if (kind === 'durable') await topic.own.open();
 }
 
 /** Names for failures that no plugin is to blame for. */
@@ -697,38 +438,7 @@ async function makeRunner(
   const round = services.rounds.of(config.storedName);
   const context = { ...contextOf(config.storedName, config.topic, services), ...(round && { round }) };
   if (operators.length > 0) {
-    const { format, kind } = intake.store;
-    format?.forgetAskers();
-    const all = () => services.pipelines().map((one) => one.config);
-    const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
-    const isWritten = (topic: string) => services.merges().isWritten(topic);
-    const own = { ...context, mixedBy, isWritten, ...(kind === 'durable' && { newFormat: format?.ask }) };
-    const wanted =
-      stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
-        ? (await import('../threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)
-        : undefined;
-    const runner = await makeRunnerOn(wanted, (threads) =>
-      makeOperatorRunner(
-        {
-          checked,
-          intake,
-          countsLate: () => services.rounds.countsLate(config.storedName),
-          wrap: (operator) => threads?.standIn?.(operator) ?? services.keepTopics.copying(checked, operator),
-          replayClock: replayClockOf(config, services),
-          context: own,
-          threads,
-          states,
-          // While a reprocess waits at a growth, a key's later events may be in another partition.
-          isSourceDown: async () =>
-            services.rounds.stopsOf(config.storedName) !== null || (await services.feeders().isSourceDown(config)),
-          holdOf: (clocks, signal) => {
-            const feeders = services.feeders();
-            return new PipelineHold({ host: feeders.host, feeders, config, clocks, signal });
-          },
-        },
-        services,
-      ),
-    );
+    const runner = await makeStreamRunner({ checked, intake, context, states }, services);
     return { runner, states: runner.states, orders: runner.orders };
   }
   if (handler === null) throw new Error(`pipeline ${config.name} has neither operators nor a handler`);
@@ -738,16 +448,4 @@ async function makeRunner(
     states: null,
     orders: null,
   };
-}
-
-/** Only a runner's threads can tell whether they get the same steps. If not, it is replaced before it has loaded any state. */
-async function makeRunnerOn(
-  threads: StepThreads | undefined,
-  make: (threads: StepThreads | undefined) => Promise<OperatorRunner>,
-): Promise<OperatorRunner> {
-  const runner = await make(threads);
-  const fallback = await threads?.fallback?.();
-  if (fallback == null) return runner;
-  await runner.close();
-  return await make(fallback);
 }

@@ -14,7 +14,8 @@ import { OwnTopic, ownTopicPath } from '../../base/topics/own-topic.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { RequestPeer } from '../../key-features/task-requests/request-peers.ts';
 import { StoredReplies } from '../../key-features/task-requests/stored-replies.ts';
-import type { PipelineServices } from './make-pipeline.ts';
+import type { KeyServices } from './make-keys.ts';
+import type { RequestServices } from './make-requests.ts';
 
 interface MirroredPeerOptions {
   /** Its stored name. */
@@ -32,7 +33,10 @@ export class MirroredPeer implements Pick<RequestPeer, 'intake' | 'replies' | 'r
   readonly #closing = sharedAbort();
   readonly #watches: HandlerWatches;
 
-  constructor({ pipeline, openTopic, watch, onForgotten }: MirroredPeerOptions, services: PipelineServices) {
+  constructor(
+    { pipeline, openTopic, watch, onForgotten }: MirroredPeerOptions,
+    services: KeyServices & RequestServices,
+  ) {
     const { znodes, topics, seams, storeDirectory: directory } = services;
     const { signal } = this.#closing;
     const name = stateTopicOf(pipeline);
@@ -67,7 +71,7 @@ export class MirroredPeer implements Pick<RequestPeer, 'intake' | 'replies' | 'r
   }
 
   /** It offers the replies to the callers in this process. Without a partition, it removes none. */
-  #readReplies({ requests, seams }: PipelineServices): StoredReplies {
+  #readReplies({ requests, seams }: RequestServices): StoredReplies {
     return new StoredReplies({
       intake: { ...this.intake, partitionOf: () => null },
       peers: { all: () => requests.sinks(), isKnown: async () => true, otherPools: null },

@@ -19,7 +19,8 @@ import {
 import { FormatGate, SPLIT_FEATURE } from '../../base/state/format-gate.ts';
 import { Topic } from '../../base/topics/topic.ts';
 import { InputsTopic } from '../inputs/inputs-topic.ts';
-import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
+import type { PipelineServices } from './make-pipeline.ts';
+import { type BaseServices, contextOf, logsFor, type StepServices } from './services.ts';
 import { reportTopicProblems, type TopicProblem } from './topic-problems.ts';
 
 /** Each topic waits for several disk syncs. Opened together, they share them. */
@@ -83,7 +84,7 @@ async function definitionFor({ name }: CheckedTopic, { pipelines }: CheckedConfi
  * Opens the state topics of handlers on the event log together. Pipelines are created one at a time, so each would otherwise wait for
  * syncs of its own. If a topic fails to open, its pipeline tries again, and reports the error under its handler's name.
  */
-export async function openStateTopics({ pipelines }: CheckedConfig, services: PipelineServices): Promise<void> {
+export async function openStateTopics({ pipelines }: CheckedConfig, services: BaseServices): Promise<void> {
   const isLocal = ({ canPrepare, propagator }: Topic): boolean => canPrepare && propagator.external === undefined;
   const stateful = pipelines.filter(
     ({ config, handler }) => handler?.hasState && isLocal(services.topics.named(config.topic)),
@@ -95,7 +96,7 @@ export async function openStateTopics({ pipelines }: CheckedConfig, services: Pi
 }
 
 /** A durable topic has settled the event by then, so its dead letter is all that is left of it. */
-function warnOfLostLetters({ config }: CheckedPipeline, services: PipelineServices): void {
+function warnOfLostLetters({ config }: CheckedPipeline, services: BaseServices): void {
   const topic = services.topics.named(config.topic);
   const { deadLetter, onPoison } = config.handling;
   if (!isReader(config) || !topic.isDurable || onPoison === 'skip') return;
@@ -199,7 +200,7 @@ export async function partitionsOf({ propagator }: Topic): Promise<number> {
 /** The context of a topic's propagator. */
 export function contextOfTopic(
   { pipeline, name, purpose, defaults, isChangeLog }: CheckedTopic,
-  services: PipelineServices,
+  services: StepServices,
 ): StepContext {
   const log = services.eventLog;
   // Here, so that it also holds for other plugins than `log` that use the event log.
@@ -214,7 +215,7 @@ export function contextOfTopic(
 }
 
 /** Whether the pipeline has operators with state, and a propagator that can store it in transactions. */
-export function needsChangeLog(pipeline: CheckedPipeline, { topics }: Pick<PipelineServices, 'topics'>): boolean {
+export function needsChangeLog(pipeline: CheckedPipeline, { topics }: Pick<BaseServices, 'topics'>): boolean {
   const { canPrepare, propagator } = topics.named(pipeline.config.topic);
   return canPrepare && propagator.canScan && hasOperatorState(pipeline);
 }

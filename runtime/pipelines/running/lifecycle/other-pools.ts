@@ -19,9 +19,10 @@ import type { CheckedConfig, CheckedTopic } from '../../base/config/check-pipeli
 import type { Topic } from '../../base/topics/topic.ts';
 import type { PoolPeers } from '../../key-features/task-requests/request-peers.ts';
 import type { PoolAccess } from './catalog-access.ts';
-import { logsFor, type PipelineServices } from './make-pipeline.ts';
+import type { PipelineServices } from './make-pipeline.ts';
 import { MirroredPeer } from './mirrored-peer.ts';
 import { openOnDemand } from './open-topics.ts';
+import { logsFor } from './services.ts';
 
 /** How long a topic's readers count as known. Another pool may rename or add one at any time. */
 const ROUTE_MS = 10_000;

@@ -35,7 +35,6 @@ import { Topics } from '../../base/topics/topics.ts';
 import type { RestoredBackup } from '../../event-path/crashes/backup-wait.ts';
 import { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
 import { Limiters } from '../../event-path/limiters.ts';
-import type { DiscardsByPipeline } from '../../event-path/operators/discards.ts';
 import { untilHome } from '../../key-features/kept-records.ts';
 import { type AskOthers, Feeders } from '../feeders/feeders.ts';
 import { Merges } from '../feeders/merges.ts';
@@ -106,7 +105,7 @@ export class RunningPipelines {
   readonly catalog: CatalogAccess;
   readonly origin: string;
   readonly wrapHandler: WrapHandler | undefined;
-  readonly services: PipelineServices & { readonly discards: DiscardsByPipeline };
+  readonly services: PipelineServices;
   readonly lock: PipelineLock;
   readonly otherPools: OtherPools | null;
   readonly keepHandlers = new KeepHandlers(this);

@@ -1,0 +1,121 @@
+/** Connects a pipeline's operators, or the steps of its definition, to their threads, their feeders and the growth of their topic. */
+
+import { mixerOf } from '../../../../core/events/plan/upstream.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { StepContext } from '../../../../core/hooks/steps.ts';
+import type { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
+import type { CopyServices } from '../../../compat/pipelines/merged-topic.ts';
+import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
+import { type CheckedPipeline, stepThreadsOf } from '../../base/config/check-pipelines.ts';
+import type { OperatorStates } from '../../base/state/operator-states.ts';
+import type { AroundCall } from '../../event-path/calls/call-slots.ts';
+import type { Intake } from '../../event-path/intake/intake.ts';
+import type { Limiters } from '../../event-path/limiters.ts';
+import type { DiscardsByPipeline } from '../../event-path/operators/discards.ts';
+import { makeOperatorRunner } from '../../event-path/operators/make-operator-runner.ts';
+import type { OperatorRunner } from '../../event-path/operators/operator-runner.ts';
+import type { StepThreads } from '../../event-path/operators/runner-parts.ts';
+import type { TimelineClock } from '../../event-path/timeline-writer.ts';
+import type { Feeders } from '../feeders/feeders.ts';
+import { PipelineHold } from '../feeders/hold.ts';
+import type { Merges } from '../feeders/merges.ts';
+import type { Sink } from '../sink/sink.ts';
+import type { SinkStage } from './pipeline.ts';
+import { replayClockOf } from './round-time.ts';
+import type { Rounds } from './rounds.ts';
+import { type StepServices, type WriterServices, writerOf } from './services.ts';
+
+export interface StreamServices extends StepServices, WriterServices {
+  /** Those that run. A reload replaces the list. */
+  readonly pipelines: () => readonly CheckedPipeline[];
+  /** Both are created at their first use. */
+  readonly feeders: () => Feeders;
+  readonly merges: () => Merges;
+  readonly rounds: Rounds;
+  readonly discards: DiscardsByPipeline;
+  readonly aroundCall?: AroundCall | undefined;
+  readonly keepTopics: KeepTopics;
+  readonly storedCopy: CopyServices['storedCopy'];
+  /** The pipelines with a handler use these four too. */
+  readonly hooks: HookTable;
+  readonly limiters: Limiters;
+  readonly timeline: TimelineClock;
+  readonly notices: NoticeBoard;
+}
+
+interface RunnerParts {
+  readonly checked: CheckedPipeline;
+  readonly intake: Intake;
+  readonly context: StepContext;
+  /** State of the previous operators, if they are the same ones. */
+  readonly states: OperatorStates | null;
+}
+
+export async function makeStreamRunner(
+  { checked, intake, context, states }: RunnerParts,
+  services: StreamServices,
+): Promise<OperatorRunner> {
+  const { config } = checked;
+  const { format, kind } = intake.store;
+  format?.forgetAskers();
+  const all = () => services.pipelines().map((one) => one.config);
+  const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
+  const isWritten = (topic: string) => services.merges().isWritten(topic);
+  const own = { ...context, mixedBy, isWritten, ...(kind === 'durable' && { newFormat: format?.ask }) };
+  const wanted =
+    stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
+      ? (await import('../threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)
+      : undefined;
+  return await makeRunnerOn(wanted, (threads) =>
+    makeOperatorRunner(
+      {
+        checked,
+        intake,
+        countsLate: () => services.rounds.countsLate(config.storedName),
+        wrap: (operator) => threads?.standIn?.(operator) ?? services.keepTopics.copying(checked, operator),
+        replayClock: replayClockOf(config, services),
+        context: own,
+        threads,
+        states,
+        // While a reprocess waits at a growth, a key's later events may be in another partition.
+        isSourceDown: async () =>
+          services.rounds.stopsOf(config.storedName) !== null || (await services.feeders().isSourceDown(config)),
+        holdOf: (clocks, signal) => {
+          const feeders = services.feeders();
+          return new PipelineHold({ host: feeders.host, feeders, config, clocks, signal });
+        },
+      },
+      services,
+    ),
+  );
+}
+
+/** Only a runner's threads can tell whether they get the same steps. If not, it is replaced before it has loaded any state. */
+async function makeRunnerOn(
+  threads: StepThreads | undefined,
+  make: (threads: StepThreads | undefined) => Promise<OperatorRunner>,
+): Promise<OperatorRunner> {
+  const runner = await make(threads);
+  const fallback = await threads?.fallback?.();
+  if (fallback == null) return runner;
+  await runner.close();
+  return await make(fallback);
+}
+
+/** Null unless the operators have a change log, and their topic can grow. */
+export async function growthOf(
+  { config }: CheckedPipeline,
+  { sink, runner: { links, states } }: { readonly sink: Sink; readonly runner: OperatorRunner },
+  services: StreamServices,
+): Promise<SinkStage['growth']> {
+  const { subscription, store, topic } = sink.intake;
+  const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
+  if (!hasChangeLog || !subscription.hasAssignments || !topic.isStored || topic.propagator.bounds === undefined)
+    return null;
+  const { StateGrowth } = await import('../growth/state-growth.ts');
+  const part = `growth${services.sharing === null ? '' : `@${services.sharing.process}`}`;
+  const writer = writerOf(config.storedName, services, { part, subscription });
+  const round = services.rounds.of(config.storedName) ?? null;
+  const isReplaying = (): boolean => services.rounds.stopsOf(config.storedName) !== null;
+  return new StateGrowth({ config, sink, links, states, writer, round, isReplaying, services });
+}
