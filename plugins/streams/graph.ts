@@ -13,6 +13,8 @@ export interface Node extends Call, StepIdentity {
   readonly at: number;
   readonly parents: readonly Node[];
   readonly consumers: readonly { readonly at: number; readonly side: number }[];
+  /** Whether its values reach a step that gives them other keys. */
+  readonly isRekeyedLater: boolean;
 }
 
 export interface Source {
@@ -107,19 +109,27 @@ function nodesOf(calls: readonly Call[]): readonly Node[] {
     );
     const checksums = [own, lineage, ringHash(endsAfter(calls, at).join())];
     const parents = call.inputs.map((input) => nodes[input] as Node);
+    const isRekeyedLater = callsFrom(calls, at)
+      .slice(1)
+      .some(({ kind }) => kindOf(kind).rekeys);
     taken.add(name);
-    nodes.push({ ...call, at, name, isNamed: call.plan.name != null, checksums, parents, consumers });
+    nodes.push({ ...call, at, name, isNamed: call.plan.name != null, checksums, parents, consumers, isRekeyedLater });
   }
   return nodes;
 }
 
 /** Where a step's values go. Nothing else tells apart the steps that one loop or function has made. */
 function endsAfter(calls: readonly Call[], position: number): readonly string[] {
+  return callsFrom(calls, position)
+    .flatMap(({ kind, plan }) => (kindOf(kind).isEnd ? (plan.topic ?? '') : []))
+    .sort();
+}
+
+/** A step, and then all that its values reach. */
+function callsFrom(calls: readonly Call[], position: number): readonly Call[] {
   const reached = new Set([position]);
   for (const [at, { inputs }] of calls.entries()) if (inputs.some((input) => reached.has(input))) reached.add(at);
-  return calls
-    .flatMap(({ kind, plan }, at) => (reached.has(at) && kindOf(kind).isEnd ? (plan.topic ?? '') : []))
-    .sort();
+  return calls.filter((_, at) => reached.has(at));
 }
 
 function textOf(value: unknown): unknown {

@@ -44,6 +44,8 @@ export interface Outlook extends ClockReading {
 
 export interface TimedOperator {
   readonly holds: Holds;
+  /** An event may be committed while its value still waits for a target (E715). */
+  readonly hasLoneWaits?: boolean;
   /** Null before the partition's first event. It changes nothing. */
   outlook(state: StateStore): Outlook | null;
   /** The watermark at which a tick next deletes an entry that `dueMs` leaves out. It changes nothing. */

@@ -37,15 +37,19 @@ interface BadResultsOptions {
   readonly seams: Seams;
 }
 
+/** With `park` and `stop`, nothing may pass a failure. The event that has caused the result then waits, until you release it. */
+export function givesUpResults({ onPoison }: Pick<PipelineConfig['handling'], 'onPoison'>): boolean {
+  return onPoison === 'dead-letter' || onPoison === 'skip';
+}
+
 /** What the operators' thread has to know of them. */
 export class ResultRules {
-  /** With `park` and `stop`, nothing may pass a failure. The event that has caused the result then waits, until you release it. */
   readonly areGivenUp: boolean;
   protected readonly prefix: string;
   readonly #operators: readonly string[];
 
   constructor({ config, operators }: Pick<BadResultsOptions, 'config' | 'operators'>) {
-    this.areGivenUp = ['dead-letter', 'skip'].includes(config.handling.onPoison);
+    this.areGivenUp = givesUpResults(config.handling);
     this.prefix = `${config.storedName}/`;
     this.#operators = operators;
   }

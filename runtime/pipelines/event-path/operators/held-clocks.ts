@@ -20,8 +20,12 @@ import {
   type StoredTimes,
   UNKNOWN_TIMES,
 } from '../../../../core/events/time/held-partition.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import type { HeldTime } from '../../base/pipeline-status.ts';
+
+/** A planned tick also serves a key that is due so little before it. */
+const ALARM_SLACK_MS = 5;
 
 /** How pipelines feed the topic. If they keep the order, only silence has to wait for them. */
 export type Feeding = 'none' | 'in order' | 'in any order';
@@ -40,6 +44,12 @@ export interface Hold {
   /** Resolves once nothing is left open that the feeders allow to close now. */
   untilReleased(): Promise<void>;
   heldTimes(): readonly HeldTime[];
+}
+
+export interface Timers {
+  readonly clock: Clock;
+  /** It ends them. */
+  readonly signal: AbortSignal;
 }
 
 interface TimedLink {
@@ -61,6 +71,8 @@ interface Loaded {
   hasGivenWay: boolean;
   /** An event has made more due than fits into its transaction, and has asked for ticks. */
   hasLeftWork: boolean;
+  /** The elapsed time of the earliest tick that `tickAfter` has planned. */
+  alarmMs: number;
 }
 
 export class HeldClocks {
@@ -75,6 +87,7 @@ export class HeldClocks {
   /** The positions of the operators that emit when the hold releases them. */
   readonly #released: readonly number[];
   readonly #links: readonly TimedLink[];
+  readonly #timers: Timers;
   readonly #loaded = new Map<number, Loaded>();
   #isActive = false;
   /** Those that run, or wait for their commit. */
@@ -84,7 +97,8 @@ export class HeldClocks {
   #keepsTime: boolean | null;
 
   /** @param retimes  whether the first clock's operator, or one before it, declares that it takes the time from the data */
-  constructor(links: readonly TimedLink[], retimes: boolean, holdOf: (clocks: HeldClocks) => Hold) {
+  constructor(links: readonly TimedLink[], retimes: boolean, holdOf: (clocks: HeldClocks) => Hold, timers: Timers) {
+    this.#timers = timers;
     this.#links = links;
     this.#released = links.flatMap(({ at, timed }) => (timed.holds === 'watermark' ? at : []));
     this.#keepsTime = retimes ? false : links[0]?.at === 0 ? true : null;
@@ -102,6 +116,11 @@ export class HeldClocks {
 
   get canHold(): boolean {
     return this.#links.some(({ timed }) => timed.holds !== 'nothing');
+  }
+
+  /** If so, only a loaded state tells whether the results of committed events are out. */
+  get hasLoneWaits(): boolean {
+    return this.#links.some(({ timed }) => timed.hasLoneWaits);
   }
 
   /** Whether the first clock goes by the times that the events have in the topic. */
@@ -161,6 +180,22 @@ export class HeldClocks {
     // A later event may not reach the operator that has asked.
     loaded.hasLeftWork = by === 'event' ? hasMoreDue || loaded.hasLeftWork : hasMoreDue && loaded.hasLeftWork;
     this.#hasEverLeftWork ||= loaded.hasLeftWork;
+  }
+
+  /** Plans an extra tick, for a key whose value waits for its target. */
+  tickAfter({ partition }: PartitionState, ms: number): void {
+    const [loaded, { clock, signal }] = [this.#loaded.get(partition), this.#timers];
+    const atMs = clock.elapsedMs() + ms;
+    if (loaded === undefined || atMs > loaded.alarmMs - ALARM_SLACK_MS) return;
+    loaded.alarmMs = atMs;
+    this.#hasEverLeftWork = true;
+    const ring = (): void => {
+      if (loaded.alarmMs !== atMs) return;
+      loaded.alarmMs = Infinity;
+      loaded.hasLeftWork = true;
+      this.onDue();
+    };
+    clock.wait(Math.ceil(ms), signal).then(ring, () => {}); // closed
   }
 
   heldTimes(): readonly HeldTime[] {
@@ -318,7 +353,18 @@ export class HeldClocks {
       this.#links.map(({ timed }) => timed.holds),
       this.#outlooksOf(state),
     );
-    this.#loaded.set(state.partition, { state, held, isTried: false, hasGivenWay: false, hasLeftWork: false });
+    // Values may have waited for their target when the last run ended.
+    const hasLeftWork = this.hasLoneWaits && held.outlooks.some((one) => one !== null && one.dueMs <= one.finalMs);
+    this.#hasEverLeftWork ||= hasLeftWork;
+    this.#loaded.set(state.partition, {
+      state,
+      held,
+      isTried: false,
+      hasGivenWay: false,
+      hasLeftWork,
+      alarmMs: Infinity,
+    });
+    if (hasLeftWork) this.onDue();
     this.remember(seenOutputsIn(state.tables[this.firstPosition]?.get(FEEDERS_ENTRY)));
   }
 

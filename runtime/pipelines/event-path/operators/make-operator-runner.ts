@@ -31,7 +31,7 @@ import { Discards, type DiscardsByPipeline } from './discards.ts';
 import { FailedEvents } from './failed-events.ts';
 import { Gathering } from './gathering.ts';
 import { HandlerStage } from './handler-stage.ts';
-import { HeldClocks, type Hold } from './held-clocks.ts';
+import { HeldClocks, type Hold, type Timers } from './held-clocks.ts';
 import { OperatorRunner } from './operator-runner.ts';
 import { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
@@ -88,11 +88,12 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   const { seams, topics } = services;
   const closing = sharedAbort();
   const misses = { count: 0 };
-  const onMissingRow = (): void => {
-    misses.count += 1;
+  const onMissingRow = (count = 1): void => {
+    misses.count += count;
   };
+  const waitingResults = new WaitingResults(checked.config.handling, seams);
   const follow = completing(services.notices.until(closing.signal), (remark) => ({ ...remark, pipeline }));
-  const links = await makeLinks(parts, { ...context, onMissingRow }, follow);
+  const links = await makeLinks(parts, { ...context, onMissingRow, waitAlone: waitingResults.waitAlone }, follow);
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
@@ -111,7 +112,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     links,
     chain,
     badResults,
-    waitingResults: new WaitingResults(checked.config.handling, seams),
+    waitingResults,
     refused:
       chain.ticks && badResults.areGivenUp
         ? new RefusedResults({ topics, chain, to: stage === null ? to : null })
@@ -120,7 +121,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     states: makeStates(parts, links, services),
     misses,
     hasTimeline: () => (services.timeline?.keepMs() ?? 0) > 0,
-    clocks: clocksOf(parts, links, closing.signal),
+    clocks: clocksOf(parts, links, { clock: seams.clock, signal: closing.signal }),
     replayClock: parts.replayClock ?? null,
     stage,
     to,
@@ -205,13 +206,13 @@ export function partitionsHere(subscription: Intake['subscription'], { propagato
   return subscription.hasAssignments ? subscription.assignments().size : (propagator.partitionCount() ?? 0);
 }
 
-function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], signal: AbortSignal) {
+function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], timers: Timers) {
   const timed = links.flatMap(({ operator: { timed } }, at) => (timed === undefined ? [] : { at, timed }));
   if (holdOf === undefined || timed.length === 0) return null;
   const retimes = checked.config.operators
     .slice(0, (timed[0]?.at ?? 0) + 1)
     .some((step) => flowOf(step).timeFrom === 'part');
-  return new HeldClocks(timed, retimes, (clocks) => holdOf(clocks, signal));
+  return new HeldClocks(timed, retimes, (clocks) => holdOf(clocks, timers.signal), timers);
 }
 
 function makeStates(

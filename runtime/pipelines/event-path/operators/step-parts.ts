@@ -29,7 +29,7 @@ export interface StepParts {
   readonly misses: { count: number };
   readonly hasTimeline: () => boolean;
   /** Null without `window` and `join`. */
-  readonly clocks: Pick<HeldClocks, 'beforeEvent' | 'onApplied' | 'giveWay'> | null;
+  readonly clocks: Pick<HeldClocks, 'beforeEvent' | 'onApplied' | 'tickAfter' | 'giveWay'> | null;
   readonly replayClock: Pick<ReplayClock, 'beforeEvent'> | null;
   /** A worker thread notes each event, in case that ends it. */
   readonly onEvent?: (delivery: Delivery) => void;

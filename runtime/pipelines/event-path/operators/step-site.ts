@@ -29,6 +29,7 @@ export interface Tick {
 
 export interface TickResult {
   readonly outcome: Applied;
+  /** Also if that only waits for its target. */
   readonly hasMoreDue: boolean;
 }
 
@@ -93,7 +94,7 @@ export class LocalSite implements StepSite {
     const outcome = this.#passes.apply(act, options);
     if (this.#passes.isCut) await this.#passes.finish(act, options, () => closing.signal.aborted);
     if (!output.states.has(state.partition)) state.skip();
-    return { outcome, hasMoreDue: chain.hasMoreDue };
+    return { outcome, hasMoreDue: chain.hasMoreDue || this.#parts.waitingResults.hasLoneWaits(state.partition) };
   }
 
   async erase(state: PartitionState, keys: KeySelection): Promise<boolean> {
@@ -101,6 +102,7 @@ export class LocalSite implements StepSite {
     const erase = this.#erases.get(keys) ?? new EntryErase({ keys, chain, changesMax, clock: seams.clock });
     this.#erases.set(keys, erase);
     chain.movers.forgetKeys();
+    this.#parts.waitingResults.releaseKeys(state.partition);
     const undo = state.savepoint();
     try {
       return await erase.deleteSome(state);

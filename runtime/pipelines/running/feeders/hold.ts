@@ -130,7 +130,7 @@ export class PipelineHold implements Hold {
 
   async untilReleased(): Promise<void> {
     const { clocks } = this.#options;
-    if (clocks.canHold && (await this.feeding('tick')) !== 'none') await this.#untilLoaded();
+    if (clocks.hasLoneWaits || (clocks.canHold && (await this.feeding('tick')) !== 'none')) await this.#untilLoaded();
     // What one clock releases needs a clearance of its own for the next.
     for (let round = 0; round < clocks.count && clocks.partitions.size > 0; round += 1) {
       this.onNews();

@@ -93,6 +93,7 @@ export interface Work {
 /** What the steps would have told the runner on its own thread. */
 export type Report =
   | { readonly type: 'applied'; readonly by: 'event' | 'tick'; readonly hasMoreDue: boolean }
+  | { readonly type: 'retry'; readonly afterMs: number }
   | { readonly type: 'gave way' }
   | { readonly type: 'held'; readonly problem: string }
   | { readonly type: 'bug'; readonly message: string; readonly stack: string | undefined };

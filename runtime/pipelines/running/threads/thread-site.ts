@@ -223,6 +223,7 @@ export class ThreadSite implements StepSite {
   #onReport(state: RemoteState, report: Report): void {
     const { clocks, states, haltIfBug } = this.#parts;
     if (report.type === 'applied') clocks?.onApplied(state, report.by, report.hasMoreDue);
+    else if (report.type === 'retry') clocks?.tickAfter(state, report.afterMs);
     else if (report.type === 'gave way') clocks?.giveWay(state);
     else if (report.type === 'held') states.hold(report.problem);
     else haltIfBug(Object.assign(new InvariantViolation(report.message, {}), { stack: report.stack }));

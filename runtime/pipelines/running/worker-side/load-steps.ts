@@ -18,7 +18,6 @@ import { PluginLoader } from '../../base/plugins/plugin-loader.ts';
 import { ResultRules } from '../../event-path/operators/bad-results.ts';
 import { NotedResults } from '../../event-path/operators/refused-results.ts';
 import type { StepParts } from '../../event-path/operators/step-parts.ts';
-import { WaitingResults } from '../../event-path/operators/waiting-results.ts';
 import type { StepsOrigin } from '../threads/protocol.ts';
 import { sendEvents, specialBytesOf } from '../threads/sent-events.ts';
 import { OwnCalls } from './own-calls.ts';
@@ -109,7 +108,6 @@ function partsOf(only: ChainLink, { origin, link, log, closing }: Place, surroun
     links: [only],
     chain,
     badResults,
-    waitingResults: new WaitingResults(config.handling, seams),
     refused: chain.ticks && badResults.areGivenUp ? { begin } : null,
     stage: null,
     to: null,

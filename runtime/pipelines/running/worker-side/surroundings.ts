@@ -11,9 +11,11 @@ import { FREE } from '../../../../core/events/time/held-partition.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { PluginLog, StepContext } from '../../../../core/hooks/steps.ts';
 import { InvariantViolation, invariant } from '../../../../core/kit/assert.ts';
+import { SYSTEM_SEAMS } from '../../../events/shared/seams.ts';
 import { noteFeeders } from '../../event-path/operators/held-clocks.ts';
 import { ReplayClock } from '../../event-path/operators/replay-clock.ts';
 import type { StepParts } from '../../event-path/operators/step-parts.ts';
+import { WaitingResults } from '../../event-path/operators/waiting-results.ts';
 import type { Activity } from '../threads/activity.ts';
 import type { Link } from '../threads/link.ts';
 import type { AppCalls, Report, StepsOrigin, Work } from '../threads/protocol.ts';
@@ -33,6 +35,7 @@ export class Surroundings {
   heldBecause: string | null = null;
   readonly #place: Place;
   readonly #misses = { count: 0 };
+  readonly #waitingResults: WaitingResults;
   #sources: NoticeSource[] = [];
   #work: Work | null = null;
   #replayClock: StepParts['replayClock'] = null;
@@ -42,6 +45,7 @@ export class Surroundings {
 
   constructor(place: Place) {
     this.#place = place;
+    this.#waitingResults = new WaitingResults(place.origin.config.handling, { ...SYSTEM_SEAMS, log: place.log });
   }
 
   get work(): Work {
@@ -83,7 +87,8 @@ export class Surroundings {
       mixedBy: () => this.work.facts.mixedBy,
       isWritten: (topic) => this.work.facts.writtenInputs.includes(topic),
       newFormat: (_, format) => () => this.#mayWrite(format),
-      onMissingRow: () => (this.#misses.count += 1),
+      onMissingRow: (count = 1) => (this.#misses.count += count),
+      waitAlone: this.#waitingResults.waitAlone,
       aroundResult: (name, release) => this.#aroundResult(suspectNamed(name), release),
       followNotices: (source) => {
         this.#sources.push(source);
@@ -92,10 +97,14 @@ export class Surroundings {
     };
   }
 
-  parts(): Pick<StepParts, 'states' | 'misses' | 'hasTimeline' | 'haltIfBug' | 'replayClock' | 'onEvent' | 'clocks'> {
+  parts(): Pick<
+    StepParts,
+    'states' | 'misses' | 'waitingResults' | 'hasTimeline' | 'haltIfBug' | 'replayClock' | 'onEvent' | 'clocks'
+  > {
     return {
       states: this,
       misses: this.#misses,
+      waitingResults: this.#waitingResults,
       hasTimeline: () => this.work.hasTimeline,
       haltIfBug: (error) => {
         if (error instanceof InvariantViolation)
@@ -114,6 +123,7 @@ export class Surroundings {
       onApplied: (_, by, hasMoreDue) => {
         if (hasMoreDue || by === 'tick') this.reports.push({ type: 'applied', by, hasMoreDue });
       },
+      tickAfter: (_, afterMs) => void this.reports.push({ type: 'retry', afterMs }),
       giveWay: (state) => {
         if (!this.#mayGiveWay) return false;
         this.#mayGiveWay = false;

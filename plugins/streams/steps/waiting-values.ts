@@ -1,0 +1,206 @@
+/**
+ * The values of `lookup` and `process`, which each wait until the step's time has reached them.
+ *
+ *     add ─▶ the batch's queue ──flush──▶ the table (waiting.ts)
+ *                   └──────── take, by time and then by arrival ────────┘
+ *
+ * So a value that is due within its batch changes no entry. One that meets an unavailable target goes into the table at once, and its
+ * key is held (held-keys.ts).
+ */
+
+import type { WaitAlone } from '../../../core/events/operators/key-holder.ts';
+import type { BatchCache, Cached, CacheKind, StateStore } from '../../../core/events/operators/state-store.ts';
+import { bytesOf } from '../../../core/events/operators/state-values.ts';
+import type { TimedEntry } from '../../../core/events/operators/time-index.ts';
+import { type Item, inheritedBy } from '../item.ts';
+import { NOTHING, type Output, type StepScope, type StepSetup, type StepState } from '../step.ts';
+import { storedValue, valueIn } from '../stored.ts';
+import { HeldKeys, WAITING_VALUES } from './held-keys.ts';
+import { NEXT, numberOfWaiting, putValue, WAITING, type WaitingValue, waitingValueIn } from './waiting.ts';
+
+/** What an entry takes in memory besides its value. */
+const WAITING_BYTES = 400;
+
+export class WaitingValues {
+  readonly #step: string;
+  readonly #waitAlone: WaitAlone | undefined;
+  readonly #onWait: () => void;
+  readonly #queues: CacheKind<Queue> = { create: (state, cache) => new Queue(state, cache) };
+  /** Null until a value has failed. */
+  #held: WeakMap<StepState, HeldKeys> | null = null;
+
+  /** @param onWait  called when the value that was released last has to wait again */
+  constructor({ name, context }: StepSetup, onWait = (): void => {}) {
+    this.#step = name;
+    this.#waitAlone = context.waitAlone;
+    this.#onWait = onWait;
+  }
+
+  /** @throws TypeError for a value that cannot be stored */
+  add(given: Item, scope: StepScope): void {
+    const stored = storedValue(given.value, 'the value');
+    const { key, timeText, id } = given;
+    const timeMs = Math.round(given.timeMs);
+    const rankMs = given.rankMs === given.timeMs ? timeMs : given.rankMs;
+    // The same as the table would give back.
+    const item = {
+      value: valueIn(stored),
+      key,
+      timeMs,
+      timeText,
+      rankMs,
+      id,
+      cause: inheritedBy(given),
+      isOriginal: true,
+    };
+    this.#queueIn(scope.state).add(item, stored.dates === undefined ? this.#turnMsOf(timeMs, scope) : timeMs);
+  }
+
+  /** Null unless a key is held. */
+  heldIn(state: StepState): HeldKeys | null {
+    const held = this.#held?.get(state);
+    return held === undefined || held.isEmpty ? null : held;
+  }
+
+  /** Infinity if no value waits. */
+  oldestMs(state: StepState): number {
+    return Math.min(WAITING.firstMs(state), this.#firstQueued(state)?.timeMs ?? Infinity);
+  }
+
+  /** When `take` has something to do. */
+  dueMs(state: StepState): number {
+    const held = this.heldIn(state);
+    if (held === null) return this.oldestMs(state);
+    return Math.min(held.firstFree(WAITING_VALUES)?.timeMs ?? Infinity, this.#firstQueued(state)?.timeMs ?? Infinity);
+  }
+
+  /** For the step's outlook. */
+  overdueMs(state: StepState): number {
+    return this.heldIn(state) === null ? Infinity : this.oldestMs(state);
+  }
+
+  /** Takes the next value, if it is due. */
+  take(scope: StepScope): readonly Output[] {
+    const { state } = scope;
+    if (this.dueMs(state) > Math.round(scope.watermarkMs)) return NOTHING;
+    const value = this.#takeFirst(state);
+    if (!this.heldIn(state)?.has(value.item.key))
+      return [{ type: 'result', item: value.item, waitAlone: (error) => this.#keep(value, error, scope) }];
+    this.#queueIn(state).store(value);
+    return NOTHING;
+  }
+
+  #takeFirst(state: StepState): WaitingValue {
+    const [queued, held] = [this.#firstQueued(state), this.heldIn(state)];
+    // Most values are before all in the table.
+    if (queued !== undefined && queued.timeMs < WAITING.firstMs(state)) return this.#queueIn(state).shift();
+    const entry = held === null ? WAITING.storedAfter(state, null) : held.firstFree(WAITING_VALUES);
+    if (entry === undefined || (queued !== undefined && goesBefore(queued, entry))) return this.#queueIn(state).shift();
+    state.delete(WAITING.nameOf(entry.timeMs, entry.rest));
+    return waitingValueIn(entry);
+  }
+
+  /** @returns whether the value waits for its target */
+  #keep(value: WaitingValue, error: unknown, { state, partition }: StepScope): boolean {
+    const { key, id } = value.item;
+    const held = this.#held?.get(state) ?? new HeldKeys({ step: this.#step, partition }, state);
+    if (this.#waitAlone?.(held, { key, id: `${value.timeMs} ${id}`, error }) !== true) return false;
+    this.#held ??= new WeakMap();
+    this.#held.set(state, held);
+    held.hold(key);
+    this.#queueIn(state).store(value);
+    this.#onWait();
+    return true;
+  }
+
+  /** A late value goes after the values that would have left before it came, if their target had been there. */
+  #turnMsOf(timeMs: number, { state, watermarkMs }: StepScope): number {
+    const isLate = this.#held?.has(state) === true && timeMs < watermarkMs;
+    return isLate && WAITING.firstMs(state) <= watermarkMs ? Math.floor(watermarkMs) : timeMs;
+  }
+
+  #queueIn({ cache }: StepState): Queue {
+    return (cache as BatchCache).of(this.#queues);
+  }
+
+  #firstQueued({ cache }: StepState): WaitingValue | undefined {
+    return cache?.peek(this.#queues)?.values[0];
+  }
+}
+
+function goesBefore({ timeMs, number }: WaitingValue, entry: TimedEntry): boolean {
+  return timeMs === entry.timeMs ? number < numberOfWaiting(entry) : timeMs < entry.timeMs;
+}
+
+interface Queued extends WaitingValue {
+  readonly bytes: number;
+}
+
+/** The values that are not in the table. Bound: the changes of a batch. */
+class Queue implements Cached {
+  /** By time, and then by number. */
+  readonly values: Queued[] = [];
+  readonly #state: StateStore;
+  readonly #cache: BatchCache;
+  /** An undo leaves a gap, which does no harm. */
+  #next: number;
+
+  constructor(state: StateStore, cache: BatchCache) {
+    this.#state = state;
+    this.#cache = cache;
+    this.#next = Number(state.get(NEXT) ?? 0);
+  }
+
+  add(item: Item, timeMs: number): void {
+    const bytes = WAITING_BYTES + bytesOf(item.value) + (item.cause.data_base64?.length ?? 0);
+    this.#insert({ timeMs, number: this.#next++, item, bytes });
+  }
+
+  /** Only if it has a value. */
+  shift(): Queued {
+    const { values } = this;
+    const first = values[0] as Queued;
+    this.#cache.onChange(() => values.unshift(first), -1, -first.bytes);
+    values.shift();
+    return first;
+  }
+
+  /** Puts a value that was taken into the table. */
+  store(value: WaitingValue): void {
+    putValue(this.#state, value);
+    this.#keepNumbers();
+  }
+
+  flush(): void {
+    for (const value of this.values) putValue(this.#state, value);
+    if (this.values.length > 0) this.#keepNumbers();
+  }
+
+  #keepNumbers(): void {
+    if (this.#next > Number(this.#state.get(NEXT) ?? 0)) this.#state.put(NEXT, this.#next);
+  }
+
+  #insert(value: Queued): void {
+    const { values } = this;
+    const at = placeOf(value, values);
+    this.#cache.onChange(() => values.splice(at, 1), 1, value.bytes);
+    if (at === values.length) values.push(value);
+    else values.splice(at, 0, value);
+  }
+}
+
+function isBefore(one: WaitingValue, other: WaitingValue): boolean {
+  return one.timeMs === other.timeMs ? one.number < other.number : one.timeMs < other.timeMs;
+}
+
+function placeOf(value: WaitingValue, sorted: readonly WaitingValue[]): number {
+  let [low, high] = [0, sorted.length];
+  // Most values come in order.
+  if (high === 0 || isBefore(sorted[high - 1] as WaitingValue, value)) return high;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(sorted[middle] as WaitingValue, value)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
