@@ -43,6 +43,11 @@ export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correcti
   '0.1.3': [
     {
       program: 'lags',
+      reason: 'a corrected wrong result: a definition that merges has a group on Kafka',
+      correct: (lines) => lines.map((line) => line.replace(/(?<=-merging Kafka group) missing$/, ' listed')),
+    },
+    {
+      program: 'lags',
       reason: 'a corrected wrong result: the lag of a definition that merges has the events that its steps have taken',
       correct: (lines) =>
         lines.map((line) => line.replace(/^(stopped-merging \w+ lag in the metrics) 0$/, `$1 ${BACKLOG}`)),
