@@ -16,6 +16,7 @@ type Where = Intended[0];
 const events: Where = (_, { kind }) => kind === 'output' || kind === 'discard' || kind === 'dead letter';
 const counts: Where = (_, { kind }) => kind === 'count';
 const work: Where = (_, { kind }) => kind === 'step count' || kind === 'call count';
+const callsOfLarge: Where = ({ size }, { kind }) => size > 1 && kind === 'call count';
 const discards: Where = (_, { kind }) => kind === 'discard';
 const letters: Where = (_, { kind }) => kind === 'dead letter';
 const mergedLetters: Where = ({ isMerged }, { kind }) => isMerged && kind === 'dead letter';
@@ -27,7 +28,10 @@ const keylessBesideRows: Where = ({ steps }, { kind, fields }) =>
 
 /** An entry for a release also holds for the earlier ones. */
 const INTENDED: Partial<Record<Version, readonly Intended[]>> = {
-  '0.1.3': [[events, ['emitid'], 'it names a commit, which depends on the batches']],
+  '0.1.3': [
+    [events, ['emitid'], 'it names a commit, which depends on the batches'],
+    [callsOfLarge, 'all', 'with a large entry in the state, the end of a batch decides which events run again'],
+  ],
   '0.1.2': [
     [counts, ['retried', 'withoutRow'], 'a definition was several pipelines'],
     [work, 'all', 'a definition was several pipelines'],
