@@ -1,6 +1,11 @@
 /**
- * All pipelines of a configuration, from start to close: the entry to this folder. `Pipelines` is a facade: it reads what
- * runs, and leaves the operations to lifecycle.ts, key-operations.ts and maintenance.ts. Our own code calls those directly.
+ * All pipelines of a configuration, from start to close: the entry to this folder. `Pipelines` is public, so it keeps every member
+ * that the API reference has listed. It passes events to their topics, and leaves each other job to a part. Add new calls there:
+ *
+ *     lifecycle     start, pause, drain and stop (lifecycle.ts)
+ *     statuses      status, lag, parked events and dead letters (statuses.ts)
+ *     keys          reads and changes of keys (key-operations.ts)
+ *     maintenance   reload, redrive, erase, reprocess, seek and growth (maintenance.ts)
  *
  * An event passes these files, in this order:
  *
@@ -34,19 +39,17 @@ import type { UnfinishedEvent, UnfinishedSelection } from '../../core/events/sch
 import type { KeyChange } from '../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../core/events/state/set-state.ts';
 import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
-import type { AttemptInfo } from '../../core/hooks/attempts.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
-import { noticesMember } from '../../core/kit/findings/notice.ts';
+import { KeysWithKeepNames, StatusesWithKeepNames } from '../compat/pipelines/keep-calls.ts';
 import { eraseWithKeepNames } from '../compat/pipelines/keep-erase.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { observeLater } from '../kit/observe-later.ts';
-import { raceAbort } from '../kit/race-abort.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
-import { type GeneratorLease, runsHere } from './base/config/sharing.ts';
-import type { ParkedEvent, PipelineStatus, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
+import type { GeneratorLease } from './base/config/sharing.ts';
+import type { ParkedEvent, PipelineStatus, PipelinesStatus } from './base/pipeline-status.ts';
 import type { PluginApps } from './base/plugins/plugin-apps.ts';
 import type { PluginSource } from './base/plugins/plugin-code.ts';
 import { mainThreadLoader, type PluginLoader } from './base/plugins/plugin-loader.ts';
@@ -55,9 +58,8 @@ import type { KeyStates } from './base/state/key-states.ts';
 import { observeFeed, observeWithPositions } from './base/topics/observe.ts';
 import type { Topic } from './base/topics/topic.ts';
 import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
-import { attemptKindsOf } from './event-path/event-reports.ts';
 import type { ReleaseMode } from './event-path/executor.ts';
-import { KeyOperations } from './operations/keys/key-operations.ts';
+import type { KeyOperations } from './operations/keys/key-operations.ts';
 import type { TimelineOptions } from './operations/keys/timelines.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
@@ -68,9 +70,8 @@ import { Lifecycle } from './running/lifecycle/lifecycle.ts';
 import { sourceWaits } from './running/lifecycle/make-pipeline.ts';
 import { needsChangeLog } from './running/lifecycle/open-topics.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
-import type { Pipeline } from './running/lifecycle/pipeline.ts';
 import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
-import { scheduleSigns } from './running/lifecycle/schedule-signs.ts';
+import type { Statuses } from './running/lifecycle/statuses.ts';
 import { windDown } from './running/lifecycle/wind-down.ts';
 
 interface PipelinesOptions extends RunningOptions, MaintenanceOptions {
@@ -86,9 +87,6 @@ export interface ReleaseOptions extends ParkedSelection {
   /** Default `retry`. */
   readonly by?: ReleaseMode;
 }
-
-/** How long a status waits for a broker or a rebuild. One pipeline's status waits longer, because programs act on it. */
-const MEASURE_MS = { all: 1000, one: 5000 };
 
 /**
  * Starts the pipelines. Resolves when events flow.
@@ -120,6 +118,8 @@ export class Pipelines {
   readonly lifecycle: Lifecycle;
   /** @internal */
   readonly maintenance: Maintenance;
+  /** @internal */
+  readonly statuses: Statuses;
   readonly #running: RunningPipelines;
   readonly #options: PipelinesOptions;
 
@@ -130,7 +130,8 @@ export class Pipelines {
     );
     this.lifecycle = new Lifecycle(this.#running);
     this.maintenance = new Maintenance(this.#running, this.lifecycle, options);
-    this.keys = new KeyOperations(this.#running);
+    this.keys = new KeysWithKeepNames(this.#running);
+    this.statuses = new StatusesWithKeepNames(this.#running, () => this.maintenance.untilRecalled());
     this.#options = options;
   }
 
@@ -204,17 +205,6 @@ export class Pipelines {
     return this.#running.publish(topic, events);
   }
 
-  /** @internal See `Pipeline`. It is true for a pipeline that this process lacks. */
-  isAtRest(pipeline: string): boolean {
-    return this.#running.byName.get(pipeline)?.isAtRest !== false;
-  }
-
-  /** @internal See `PendingConversion`. It is false for a pipeline that this process lacks. */
-  isLeftToOthers(pipeline: string): boolean {
-    const name = this.#running.keepHandlers.ownerOf(pipeline);
-    return this.#running.byName.has(name) && this.#running.conversionOf(name)?.isLeftToOthers === true;
-  }
-
   /** @internal Copies the events of a call (E376). */
   copyFor<Events>(topic: string, events: Events): Events {
     return copyGiven(events, this.keepsInstances(topic) ? 'shared' : 'as JSON');
@@ -248,72 +238,12 @@ export class Pipelines {
   }
 
   status(): PipelinesStatus {
-    for (const pipeline of this.#running.all()) {
-      pipeline.stages.sink?.sink.work.refresh();
-      this.#running.inputWatchOf(pipeline).refresh();
-    }
-    return this.knownStatus();
-  }
-
-  /** @internal Like `status`, but it sends no request to a broker. */
-  knownStatus(): PipelinesStatus {
-    const { services } = this.#running;
-    return {
-      pipelines: this.#running.keepHandlers.withEntries(this.#running.all().map(({ name }) => this.statusOf(name))),
-      topics: services.topics.all().flatMap((topic) => (topic.isStored ? topicStatusOf(topic) : [])),
-      ...services.memory.status,
-      ...noticesMember(services.notices.current()),
-    };
-  }
-
-  /** @internal The kinds of attempts that each pipeline can make. */
-  get attemptKinds(): ReadonlyMap<string, readonly AttemptInfo['kind'][]> {
-    return new Map(this.#running.checked.pipelines.map((one) => [one.config.name, attemptKindsOf(one)]));
+    return this.statuses.refreshed();
   }
 
   /** @internal @throws RangeError for an unknown pipeline */
   statusOf(name: string): PipelineStatus {
-    const { checked, services, lock, keepHandlers } = this.#running;
-    if (keepHandlers.ownerOf(name) !== name) return keepHandlers.entryFor(this.statusOf(keepHandlers.ownerOf(name)));
-    const pipeline = this.#running.named(name);
-    const own = checked.pipelines.find(({ config }) => config.name === name);
-    const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
-    const inputWait = this.#running.longWaitOf(pipeline);
-    const base = pipeline.status(inputWait === null ? signs : { ...signs, inputWait });
-    const staged = { ...base, ...this.#running.streamStatusOf(pipeline, base) };
-    const counted = this.#running.inputWatchOf(pipeline).applyTo(staged, own?.config.storedName ?? name);
-    const nowMs = services.seams.clock.elapsedMs();
-    const watched = own === undefined ? counted : pipeline.progress.applyTo(counted, own, pipeline.stages, nowMs);
-    const status = services.discards.get(name)?.applyTo(watched, nowMs, pipeline.keepsBacklog) ?? watched;
-    const detail = lock.heldFor ?? services.conversions.get(own?.config.storedName ?? name)?.problem ?? null;
-    if (detail !== null) return { ...status, stall: { cause: 'commit-waits', detail } };
-    const isElsewhere = own !== undefined && own.generator !== null && !runsHere(own, services.sharing);
-    return status.generator === 'no generator' && isElsewhere ? { ...status, generator: 'standby' } : status;
-  }
-
-  /**
-   * @internal Makes `work` current for the next `status`, as far as that is possible within a moment. Never rejects.
-   * @param countLetters  for shared pipelines, whose dead letters are not all in this process
-   */
-  async measureWork(only?: string, countLetters?: (pipeline: string) => Promise<number>): Promise<void> {
-    const late = new AbortController();
-    // Another process does not wait long for our report.
-    const mayWait = only !== undefined && countLetters === undefined;
-    const timer = setTimeout(() => late.abort(), MEASURE_MS[mayWait ? 'one' : 'all']);
-    const measured = this.#running
-      .all()
-      .filter(({ name }) => (only ?? name) === name)
-      .map(async (pipeline) => {
-        const { name, letters, stages } = pipeline;
-        await Promise.all([
-          stages.sink?.sink.work.measure(late.signal),
-          this.#running.inputWatchOf(pipeline).measure(),
-        ]);
-        if (countLetters && pipeline.countsLetters) letters.open = await countLetters(name);
-      });
-    if (only === undefined) measured.push(this.#running.services.notices.measure());
-    await raceAbort(Promise.allSettled([...measured, this.maintenance.untilRecalled()]), late.signal).catch(() => {}); // `stall` says why
-    clearTimeout(timer);
+    return this.statuses.of(name);
   }
 
   /** The health of the plugins that report it. Never rejects. */
@@ -328,16 +258,7 @@ export class Pipelines {
    * @throws RangeError for an unknown pipeline, like every method that takes a pipeline's name
    */
   async lag(pipeline: string): Promise<number | null> {
-    if (this.#running.keepHandlers.ownerOf(pipeline) !== pipeline) return 0;
-    const merge = this.#running.mergeOf(pipeline);
-    // Only the process that runs the merge counts its inputs, so that the lags of all processes add up.
-    if (merge === null || this.#running.named(pipeline).stages.source === null)
-      return await this.#running.named(pipeline).lag();
-    const late = AbortSignal.timeout(MEASURE_MS.all);
-    // The inputs first, so that an event that is merged meanwhile is not missed.
-    const unmerged = await raceAbort(this.#running.services.merges().lag(merge, late), late).catch(() => null);
-    const unhandled = this.#running.named(pipeline).intake === null ? 0 : await this.#running.named(pipeline).lag();
-    return unmerged === null || unhandled === null ? null : unmerged + unhandled;
+    return await this.statuses.lag(pipeline);
   }
 
   /** The earliest events in this process that are running, waiting for a retry, or not due yet. */
@@ -347,9 +268,7 @@ export class Pipelines {
 
   /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each pipeline. */
   deadLetters(pipeline?: string): readonly DeadLetter[] {
-    const { keepHandlers } = this.#running;
-    const all = this.#chosen(pipeline && keepHandlers.ownerOf(pipeline)).flatMap(({ letters }) => letters.list());
-    return all.filter(keepHandlers.lettersOf(pipeline ?? '') ?? (() => true));
+    return this.statuses.deadLetters(pipeline);
   }
 
   /**
@@ -357,7 +276,7 @@ export class Pipelines {
    * name one.
    */
   parked(pipeline?: string): readonly ParkedEvent[] {
-    return this.#chosen(pipeline).flatMap((chosen) => chosen.parked());
+    return this.statuses.parked(pipeline);
   }
 
   /** Releases poison events, so that the events behind them continue. @returns how many matched */
@@ -443,13 +362,6 @@ export class Pipelines {
     return eraseWithKeepNames(this, keys, options, (rest) => this.maintenance.erase(keys, rest));
   }
 
-  /** @internal Logs and returns what stays although the pipeline's group has gone back. */
-  async warnOfSeek(pipeline: string): Promise<readonly string[]> {
-    const warnings = (await import('./operations/reprocess/consequences.ts')).seekWarnings(this.#running, pipeline);
-    if (warnings.length > 0) this.#running.named(pipeline).warn(`a seek has gone back: ${warnings.join('; ')}`);
-    return warnings;
-  }
-
   /** @internal Null if the pipeline has no topic for dead letters yet. */
   lettersTopicOf(pipeline: string): Promise<Topic | null> {
     return this.#running.named(pipeline).letters.find();
@@ -523,11 +435,6 @@ export class Pipelines {
     return this.#running.checked.pipelines.some((one) => needsChangeLog(one, this.#running.services));
   }
 
-  /** @internal See split.ts. */
-  async splitChangeLogs(name: string | null) {
-    return await (await import('./operations/maintenance/split.ts')).splitChangeLogs(this.#running, name);
-  }
-
   /** Returns null if the topic has no configured schema. @internal */
   schemaOf(topic: string): TopicSchema | null {
     return this.#running.services.topics.get(topic)?.schema ?? null;
@@ -571,24 +478,11 @@ export class Pipelines {
     return this.#running.admits(topic, by);
   }
 
-  /** @internal An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
-  seekAlone(seek: () => Promise<void>): Promise<void> {
-    return this.#running.lock.run('a seek', async () => {
-      // A seek discards what is not committed, and may skip the event of a job that has begun.
-      await Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.intake.store.reveal(null)));
-      await seek();
-    });
-  }
-
-  #chosen(name: string | undefined): readonly Pipeline[] {
-    return name === undefined ? this.#running.all() : [this.#running.named(name)];
-  }
-
   // The API reference has listed these, so programs may call them.
 
   /** @internal */
   hasState(pipeline: string): boolean {
-    return this.services.keyStates.has(this.#running.keepHandlers.ownerOf(pipeline));
+    return this.keys.hasState(pipeline);
   }
 
   /** @internal */
@@ -635,17 +529,4 @@ export class Pipelines {
   betweenReloads<Result>(act: () => Promise<Result>): Promise<Result> {
     return this.lock.run('a change of the catalog', act);
   }
-}
-
-function topicStatusOf(topic: Topic): TopicStatus {
-  const { name, propagator, canPrepare, published, duplicates, schema, writeProblem } = topic;
-  return {
-    name,
-    guarantee: propagator.guarantee,
-    transactional: canPrepare,
-    published,
-    dropped: duplicates,
-    ...(schema?.registry.problem == null ? {} : { registryProblem: schema.registry.problem }),
-    ...(writeProblem === null ? {} : { writeProblem }),
-  };
 }

@@ -547,8 +547,8 @@ export class TestTopology extends CoordinatedOperations {
   #waitsForResume(operation: OperationName, params: unknown): boolean {
     const { command, pipeline } = propertiesOf(params);
     if (operation !== 'commandRuns' || command !== 'retry') return false;
-    return this.#parts.pipelines
-      .knownStatus()
+    return this.#parts.pipelines.statuses
+      .known()
       .pipelines.some(({ name, state }) => name === pipeline && state === 'paused');
   }
 

@@ -282,7 +282,7 @@ t('a split is exact while two processes commit, and their copies follow it', asy
   await untilShared(await launch({ name: 'a' }), await launch({ name: 'b' }));
   await countTo(1);
   let [count, isSplit] = [1, false];
-  const splitting = app.pipelines.splitChangeLogs(null).finally(() => (isSplit = true));
+  const splitting = app.pipelines.maintenance.splitChangeLogs(null).finally(() => (isSplit = true));
   for (; !isSplit; count += 1) await send();
   await splitting;
   await countTo(++count);
@@ -369,7 +369,7 @@ t('a topic whose keys are hashed over several partitions stays as it is', async 
 
 for (const when of ['before', 'after']) {
   t(`a restore takes the entries back to a backup from ${when} the split`, async () => {
-    const split = () => app.pipelines.splitChangeLogs(null);
+    const split = () => app.pipelines.maintenance.splitChangeLogs(null);
     await createAsAdministrator(1);
     await launch();
     await countTo(1);
@@ -408,7 +408,7 @@ t('events move takes it to the event log, also after an abort, and back to Kafka
   assert.match(await move('--to'), 'events move --all --split');
   await restart({ keepsCopies: true });
   await countTo(4);
-  await app.pipelines.splitChangeLogs(null);
+  await app.pipelines.maintenance.splitChangeLogs(null);
   await move('--from');
   await restart({ isOnLog: true });
   await countTo(5);

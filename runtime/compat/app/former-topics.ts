@@ -81,7 +81,7 @@ export async function seekFormerGroup(
     return { ...before, warnings: ['keep is a part of its steps, so it has no events to skip or repeat'] };
   if (typeof to === 'object' && 'offset' in to && to.offset > 0)
     throw new RangeError(`topic ${topic} stands for several partitions: seek to start, end or a time`);
-  await pipelines.seekAlone(() => inputsOf(pipelines, topic).seek(to));
+  await pipelines.maintenance.seekAlone(() => inputsOf(pipelines, topic).seek(to));
   const after = (await formerGroupOf(pipelines, topic)) ?? before;
-  return to === 'end' ? after : { ...after, warnings: await pipelines.warnOfSeek(merging.name) };
+  return to === 'end' ? after : { ...after, warnings: await pipelines.maintenance.warnOfSeek(merging.name) };
 }

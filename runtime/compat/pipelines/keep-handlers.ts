@@ -1,28 +1,23 @@
 /**
  * Stands in for the pipeline `<name>.handler`, which stored the values of a definition's `keep` up to release 0.1.2.
  *
- * It is a pipeline without stages, which only calls find. So a pause or a drain of it stops nothing. Reads, `setState` and dead letters
- * go to the definition, and `status` gets an entry for it.
+ * It is a pipeline without stages, which only calls find. So a pause or a drain of it stops nothing. keep-calls.ts has the calls
+ * that go to the definition instead.
  */
 
-import { definitionOfKeep, hasKeep } from '../../../core/compat/keep-names.ts';
+import { definitionOfKeep } from '../../../core/compat/keep-names.ts';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
-import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
-import type { PipelineStatus } from '../../pipelines/base/pipeline-status.ts';
 import { DeadLetters } from '../../pipelines/event-path/dead-letters/dead-letters.ts';
-import type { TimelineOptions } from '../../pipelines/operations/keys/timelines.ts';
 import type { PipelineServices } from '../../pipelines/running/lifecycle/make-pipeline.ts';
 import { Pipeline } from '../../pipelines/running/lifecycle/pipeline.ts';
 
 interface Running {
   readonly config: { readonly pipelines: readonly PipelineConfig[] };
   readonly byName: ReadonlyMap<string, Pipeline>;
-  readonly services: PipelineServices;
-  named(name: string): Pipeline;
-  configOf(name: string): PipelineConfig;
+  readonly services: Pick<PipelineServices, 'hooks' | 'topics' | 'seams'>;
 }
 
 export class KeepHandlers {
@@ -85,36 +80,6 @@ export class KeepHandlers {
     this.#running.services.seams.log.warn(
       `${topic}: ${owner} does not keep the events that you publish here, because keep is a part of its steps. ${instead}`,
     );
-  }
-
-  /** Adds an entry for each definition with `keep`. */
-  withEntries(statuses: readonly PipelineStatus[]): readonly PipelineStatus[] {
-    const keeping = new Set(this.#running.config.pipelines.filter(hasKeep).map(({ name }) => name));
-    return [...statuses, ...statuses.flatMap((one) => (keeping.has(one.name) ? this.entryFor(one) : []))];
-  }
-
-  entryFor({ name, keys, storeBytes, steps = [] }: PipelineStatus): PipelineStatus {
-    const own = this.#running.named(handlerPipelineOf(name)).status();
-    const { storedName: topic } = this.#running.configOf(own.name);
-    const unpaused = own.state === 'paused' ? 'running' : own.state;
-    const state = this.#running.services.pauses.has(topic) ? 'paused' : unpaused;
-    const handled = steps.reduce((sum, step) => sum + (step.kind === 'keep' ? step.out : 0), 0);
-    return { ...own, topic, state, keys, storeBytes, handled, partOf: name };
-  }
-
-  /** For this name, it selects the kept values from what `read` finds of the definition. */
-  async timeline(options: TimelineOptions, read: (page: TimelineOptions) => Promise<readonly TimelineEntry[]>) {
-    const { pipeline = '', limit = 100 } = options;
-    const own = this.configOf(pipeline)?.name;
-    if (own === undefined) return await read(options);
-    const found: TimelineEntry[] = [];
-    let { before } = options;
-    do {
-      const page = await read({ limit, before });
-      found.unshift(...page.filter((entry) => entry.pipeline === own));
-      before = page[0]?.cursor;
-    } while (before !== undefined && found.length < limit);
-    return found.slice(-limit);
   }
 
   /** Which of the definition's dead letters are this pipeline's. Undefined for any other pipeline. */

@@ -174,14 +174,15 @@ export const EVENT_REQUESTS = {
       const log = await host.eventLog();
       if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
       let isBack = false;
-      await host.pipelines.seekAlone(async () => {
+      await host.pipelines.maintenance.seekAlone(async () => {
         // The seek itself reports what is wrong with the topic.
         isBack = await goesBack(host, { ...params, group }).catch(() => false);
         await log.seek(topic, group, to, params.partition ?? undefined);
       });
       const moved = (await groupsOf(host, topic)).find((one) => one.group === group);
       if (moved === undefined) throw new RangeError(`group ${group} was deleted during the seek`);
-      const warnings = isBack && pipeline !== undefined ? await host.pipelines.warnOfSeek(pipeline.name) : [];
+      const warnings =
+        isBack && pipeline !== undefined ? await host.pipelines.maintenance.warnOfSeek(pipeline.name) : [];
       return { ...moved, ...(warnings.length > 0 && { warnings }) };
     },
   ),
@@ -202,7 +203,7 @@ export const EVENT_REQUESTS = {
   ),
   'events.split': answered('privileged', { topic: optional(text()) }, async ({ topic }, { host }) => {
     const end = host.places.begin();
-    return await host.pipelines.splitChangeLogs(topic).finally(end);
+    return await host.pipelines.maintenance.splitChangeLogs(topic).finally(end);
   }),
   'events.abortMove': answered('privileged', {}, async (_, { host: { places, pipelines } }) => {
     const end = places.begin();
@@ -377,7 +378,7 @@ async function lagsOf(host: Runtime): Promise<readonly LagReport[]> {
   const groups = new Map(known.map((one) => [keyOf(one), one]));
   const { pipelines } = host.pipelines.status();
   const named = pipelines.map(({ name, topic }) => ({ name, topic, group: host.pipelines.storedNameOf(name) }));
-  await Promise.all(pipelines.map(({ name, signs }) => signs?.merge && host.pipelines.measureWork(name)));
+  await Promise.all(pipelines.map(({ name, signs }) => signs?.merge && host.pipelines.statuses.measureWork(name)));
   const processes = await host.processes();
   const everywhere = [host.pipelines.status(), ...processes.map(({ report }) => report)].flatMap(
     (one) => one?.pipelines ?? [],

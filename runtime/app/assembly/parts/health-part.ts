@@ -93,7 +93,7 @@ export class HealthPart implements Part {
     const groupSigns =
       processes.length === 0 ? own.groupSigns : processes.flatMap(({ report }) => report?.groupSigns ?? []);
     // Each process measures for its report.
-    if (this.#uses.processes.all === null) await running?.measureWork();
+    if (this.#uses.processes.all === null) await running?.statuses.measureWork();
     const { pipelines = [], topics = [], notices = [], ...rest } = running?.status() ?? {};
     const { plugins, invalidZnodes, lacksWorker } = await this.#askSlowFacts();
     const status = {
@@ -169,7 +169,7 @@ export class HealthPart implements Part {
       this.#groups = await this.#askGroups(needsFacts ? 'all' : 'new');
       if (signal.aborted) return;
       void running.services.notices.measure();
-      const status = running.knownStatus();
+      const status = running.statuses.known();
       this.#noteRunning(status);
       this.#logEndedGenerators(status);
       this.#findingLog ??= new FindingLog();

@@ -228,7 +228,7 @@ export class PipelinesPart implements Part {
     if (this.#hasReaders !== null) pipelines.windDown(this.#hasReaders);
     ensemble.servers.describePipelines(() => ({
       ...this.#uses.health.report(pipelines),
-      attempts: attempts?.report(pipelines.attemptKinds),
+      attempts: attempts?.report(pipelines.statuses.attemptKinds),
       storeDisk: eventLog.storeDisk() ?? undefined,
       brokerLags: this.#brokerLags?.report() ?? [],
       ...(eventLog.current && { eventLog: eventLog.current.report() }),

@@ -98,7 +98,7 @@ const operations = {
 
   statusOf: read({ pipeline }, async ({ pipeline }, host) => {
     if (host.allProcesses) return await host.allProcesses.statusOf(pipeline);
-    await host.pipelines.measureWork(pipeline);
+    await host.pipelines.statuses.measureWork(pipeline);
     return host.pipelines.statusOf(pipeline);
   }),
 

@@ -79,7 +79,8 @@ export class LiveWorkers implements Workers {
   }
 
   isNeededFor(pipeline: unknown, route?: string): boolean {
-    if (ROUTES_OF_RUNNING.has(route) && this.#options.pipelines()?.isLeftToOthers(String(pipeline))) return true;
+    if (ROUTES_OF_RUNNING.has(route) && this.#options.pipelines()?.statuses.isLeftToOthers(String(pipeline)))
+      return true;
     const own = this.#options.pipelines()?.config.pipelines;
     if (typeof pipeline !== 'string' || own === undefined || definitionOfKeep(own, pipeline)) return false;
     const [wanted] = splitTableName(pipeline);

@@ -91,7 +91,7 @@ function responsesOf(
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
     /** A release has this call if it knows `downstream`, `countLate` and `advanceTime`. */
     knowsReplay: (_pipeline: string) => true,
-    isAtRest: (pipeline: string) => host.pipelines.isAtRest(pipeline),
+    isAtRest: (pipeline: string) => host.pipelines.statuses.isAtRest(pipeline),
     closeDue: (request: ClosingRequest) => host.pipelines.maintenance.time.closeOwn(request),
     countDue: (request: DueRequest) => host.pipelines.maintenance.time.countOwnDue(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
@@ -219,7 +219,7 @@ export class AllProcesses implements OtherProcesses {
   }
 
   async measureWork(only?: string): Promise<void> {
-    await this.#host.pipelines.measureWork(only, (pipeline) => this.letters.count(pipeline));
+    await this.#host.pipelines.statuses.measureWork(only, (pipeline) => this.letters.count(pipeline));
   }
 
   /** This process's status of a pipeline, with the work of all processes. @throws RangeError for an unknown pipeline */

@@ -16,12 +16,14 @@ import { statesFeed } from './states-feed.ts';
 /** The keys of a handler are one table too. */
 export class KeptTable {
   readonly all: KeyStates;
+  readonly pipeline: string;
   /** Null for a handler. */
   readonly outline: KeptTableOutline | null;
 
   /** @throws RangeError if the pipeline has no such table */
   constructor(all: KeyStates, pipeline: string, table: string) {
     this.all = all;
+    this.pipeline = pipeline;
     this.outline = all.tables.find(({ name }) => name === table) ?? null;
     if (this.outline !== null || (table === '' && all.tables.length === 0)) return;
     const names = all.tables.map(({ name }) => tableNameOf(pipeline, name)).join(', ') || pipeline;

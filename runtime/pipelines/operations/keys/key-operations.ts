@@ -54,10 +54,14 @@ export class KeyOperations {
     this.#running = running;
   }
 
+  hasState(pipeline: string): boolean {
+    return this.#running.services.keyStates.has(pipeline);
+  }
+
   /** @param table  a pipeline, or a table of it */
   statesOf(table: string): KeyStates {
     const [pipeline] = splitTableName(table);
-    const { name } = this.#running.named(this.#running.keepHandlers.ownerOf(pipeline));
+    const { name } = this.#running.named(pipeline);
     const { keyStates } = this.#running.services;
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
     if (found !== undefined) return found;
@@ -70,7 +74,7 @@ export class KeyOperations {
   /** @param name  a pipeline, or a table of it */
   tableOf(name: string): KeptTable {
     const [pipeline, table] = splitTableName(name);
-    return new KeptTable(this.statesOf(pipeline), this.#running.keepHandlers.ownerOf(pipeline), table);
+    return new KeptTable(this.statesOf(pipeline), pipeline, table);
   }
 
   /** One page of `Runtime.historyOf`. */
@@ -146,7 +150,7 @@ export class KeyOperations {
 
   /** See `Runtime.catchUp`. */
   async catchUp(pipeline: string, options: CatchUpOptions): Promise<Offsets> {
-    return await catchUp(this.#running, this.#running.keepHandlers.ownerOf(pipeline), options);
+    return await catchUp(this.#running, pipeline, options);
   }
 
   /** See `RunningPipelines.untilKept`. */
@@ -168,11 +172,10 @@ export class KeyOperations {
 
   /** See `Runtime.timeline`. */
   async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
-    const given = options.pipeline && this.#running.keepHandlers.ownerOf(splitTableName(options.pipeline)[0]);
-    const pipeline = given && this.#running.named(given).name;
+    const pipeline = options.pipeline && this.#running.named(splitTableName(options.pipeline)[0]).name;
     const { timeline, seams } = this.#running.services;
     const parts = { pipelines: this.#running.all(), timeline, clock: seams.clock };
-    return await this.#running.keepHandlers.timeline(options, (page) => timelineOf(key, { ...page, pipeline }, parts));
+    return await timelineOf(key, { ...options, pipeline }, parts);
   }
 
   /** Keys that begin with `start` and have timeline entries: up to `limit` of each pipeline. */
@@ -183,9 +186,9 @@ export class KeyOperations {
   /** See `Runtime.setState`. */
   async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
     const checked = stateChangeOf(key, change, options);
-    const { outline } = this.tableOf(pipeline);
+    const { outline, pipeline: name } = this.tableOf(pipeline);
     if (outline === null) await this.#ask(pipeline, key, setEventOf(key, checked));
-    else await setKept(this.#running, splitTableName(pipeline)[0], { table: outline.name, key }, checked);
+    else await setKept(this.#running, name, { table: outline.name, key }, checked);
   }
 
   /** See `Runtime.commandRun`. */
@@ -278,7 +281,6 @@ export class KeyOperations {
   /** See `Runtime.cancel`. */
   async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
     checkSelection(selection);
-    if (this.#running.keepHandlers.ownerOf(pipeline) !== pipeline) return 0;
     this.#running.lock.checkNotHeld();
     const handling = this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline));
     let count = 0;

@@ -22,7 +22,7 @@ export async function setKept(
 ): Promise<void> {
   running.lock.checkNotHeld();
   const { requests, topics } = running.services;
-  const { name, topic } = running.configOf(running.keepHandlers.ownerOf(pipeline));
+  const { name, topic } = running.configOf(pipeline);
   const storedKey = storedKeyOf(table, key);
   if (!running.admits(topic, 'request'))
     throw new RequestError('closed', 'the pipelines are stopping or closed, so the key was not changed');

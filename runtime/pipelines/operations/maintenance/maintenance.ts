@@ -31,7 +31,7 @@ import { MissingStarts } from '../notices/missing-starts.ts';
 import { QuietWatch } from '../notices/quiet-watch.ts';
 import { ReprocessProgress } from '../notices/reprocess-progress.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
-import { redriveWarnings } from '../reprocess/consequences.ts';
+import { redriveWarnings, seekWarnings } from '../reprocess/consequences.ts';
 import { NO_OTHERS, type OtherProcesses, type StopRequest, type WritePause } from '../reprocess/other-processes.ts';
 import type { Reprocessing } from '../reprocess/reprocessing.ts';
 import { TimeOperations } from '../time/time-operations.ts';
@@ -118,6 +118,27 @@ export class Maintenance {
   async grow(growth: TopicGrowth, readers: Readers): Promise<void> {
     const { growExternalTopic } = await import('./grow.ts');
     await growExternalTopic(this.#running, growth, { readers, others: this.#options.others ?? NO_OTHERS });
+  }
+
+  /** An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
+  seekAlone(seek: () => Promise<void>): Promise<void> {
+    return this.#running.lock.run('a seek', async () => {
+      // A seek discards what is not committed, and may skip the event of a job that has begun.
+      await Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.intake.store.reveal(null)));
+      await seek();
+    });
+  }
+
+  /** Logs and returns what stays although the pipeline's group has gone back. */
+  async warnOfSeek(pipeline: string): Promise<readonly string[]> {
+    const warnings = seekWarnings(this.#running, pipeline);
+    if (warnings.length > 0) this.#running.named(pipeline).warn(`a seek has gone back: ${warnings.join('; ')}`);
+    return warnings;
+  }
+
+  /** See split.ts. */
+  async splitChangeLogs(name: string | null) {
+    return await (await import('./split.ts')).splitChangeLogs(this.#running, name);
   }
 
   /** For the process that grows a topic. */

@@ -8,7 +8,6 @@
 import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
@@ -16,9 +15,7 @@ import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
-import { withTags } from '../../../compat/pipelines/merged-topic.ts';
 import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import { reportingWait } from '../../../kit/plugin-phases.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { workerLimitOf } from '../../../kit/thread-memory.ts';
@@ -44,9 +41,6 @@ import { Source } from '../../event-path/source/source.ts';
 import { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
 import { TimelineWriter } from '../../event-path/timeline-writer.ts';
 import { isFair } from '../../key-features/tenants/fairness.ts';
-import { withOutputRules } from '../feeders/merge-outputs.ts';
-import { feedSteps } from '../inputs/feed-steps.ts';
-import { InputsTopic } from '../inputs/inputs-topic.ts';
 import { batchWarnings } from '../sink/batch-settings.ts';
 import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
@@ -55,7 +49,7 @@ import type { PendingConversion } from './catalog-access.ts';
 import { followKept } from './follow-kept.ts';
 import { type KeyServices, makeStore, requireStore, showKeys } from './make-keys.ts';
 import { peersOf, type RequestServices, repliesOf } from './make-requests.ts';
-import { growthOf, makeStreamRunner, type StreamServices } from './make-streams.ts';
+import { checkMergedTopics, growthOf, makeStreamRunner, runMerge, type StreamServices } from './make-streams.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
 import { type BaseServices, contextOf, logsFor, ownTopic, writerOf } from './services.ts';
@@ -276,36 +270,15 @@ async function makeSource(
   };
 }
 
-/** The check of the configuration refuses topics in memory. What a user's own propagator can do shows only once it is open. */
-function checkMergedTopics({ config }: CheckedPipeline, plugin: string, { topics }: PipelineServices): void {
-  const inputs = inputsOf(config);
-  if (inputs.length === 0) return;
-  const unfit = [config.topic, ...inputs]
-    .map((name) => topics.get(name))
-    .find((topic) => topic && !topic.propagator.bounds);
-  if (unfit) throw new PluginError(plugin, 'generate', new Error(`merge needs topic ${unfit.name} on log or kafka`));
-}
-
 function generatorContextOf(
-  { config, operators }: CheckedPipeline,
+  checked: CheckedPipeline,
   { topic, lease }: { readonly topic: Topic; readonly lease: GeneratorLease | null },
   services: PipelineServices,
 ): StepContext {
-  const { topics, requests, untilBackedUp, seams } = services;
+  const { config } = checked;
+  const { topics, requests, untilBackedUp } = services;
   const batchSize = batchSizeFor(topic, config);
-  const mergeTopics = (request: MergeRequest) => {
-    const facts = { topic: topic.name, round: services.rounds.of(config.storedName), pipelines: services.pipelines };
-    const storesState = operators.some(({ recipe }) => recipe.stateless !== true || recipe.keptTables?.length);
-    if (topic instanceof InputsTopic)
-      return feedSteps({ config, request, topic, lease, storesState, round: facts.round }, services);
-    void warnOfAppendTime(topic, seams);
-    // A hook's throw fails its whole batch, and the events that it adds need room in the same transaction.
-    const eventsMax = services.hooks.generated.isUsed()
-      ? batchSize
-      : (topic.propagator.bounds?.commitMax ?? topic.batchMax);
-    const copied = isMergedDefinition(config) ? withTags(request) : request;
-    return services.merges().run(config, withOutputRules(copied, facts), { seams, topic, eventsMax });
-  };
+  const mergeTopics = (request: MergeRequest) => runMerge(request, { checked, topic, lease, batchSize }, services);
   return {
     ...contextOf(config.storedName, topic.name, services),
     batchSize,
@@ -319,15 +292,6 @@ function generatorContextOf(
     },
     untilBackedUp,
   };
-}
-
-/** A plain record has no other time than its timestamp. */
-async function warnOfAppendTime({ name, propagator }: Topic, { log }: Seams): Promise<void> {
-  // A broker that does not respond shows in the merge itself.
-  if (await propagator.rewind?.stampsRecords().catch(() => false))
-    log.warn(
-      `merge: topic ${name} has LogAppendTime, so records from Kafka clients get the time of the merge instead of their own. Use CreateTime for it`,
-    );
 }
 
 /** A durable topic takes each batch with a sync or a transaction, which costs as much as a thousand events. */

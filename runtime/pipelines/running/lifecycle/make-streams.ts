@@ -1,13 +1,20 @@
-/** Connects a pipeline's operators, or the steps of its definition, to their threads, their feeders and the growth of their topic. */
+/** Connects a pipeline's operators, or the steps of its definition, to their inputs, threads and feeders, and to a topic's growth. */
 
+import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { mixerOf } from '../../../../core/events/plan/upstream.ts';
+import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
+import { PluginError } from '../../../../core/kit/errors.ts';
 import type { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
-import type { CopyServices } from '../../../compat/pipelines/merged-topic.ts';
+import { type CopyServices, withTags } from '../../../compat/pipelines/merged-topic.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
 import { type CheckedPipeline, stepThreadsOf } from '../../base/config/check-pipelines.ts';
+import type { GeneratorLease } from '../../base/config/sharing.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
+import type { Topic } from '../../base/topics/topic.ts';
 import type { AroundCall } from '../../event-path/calls/call-slots.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { Limiters } from '../../event-path/limiters.ts';
@@ -18,7 +25,10 @@ import type { StepThreads } from '../../event-path/operators/runner-parts.ts';
 import type { TimelineClock } from '../../event-path/timeline-writer.ts';
 import type { Feeders } from '../feeders/feeders.ts';
 import { PipelineHold } from '../feeders/hold.ts';
+import { withOutputRules } from '../feeders/merge-outputs.ts';
 import type { Merges } from '../feeders/merges.ts';
+import { feedSteps } from '../inputs/feed-steps.ts';
+import { InputsTopic } from '../inputs/inputs-topic.ts';
 import type { Sink } from '../sink/sink.ts';
 import type { SinkStage } from './pipeline.ts';
 import { replayClockOf } from './round-time.ts';
@@ -41,6 +51,53 @@ export interface StreamServices extends StepServices, WriterServices {
   readonly limiters: Limiters;
   readonly timeline: TimelineClock;
   readonly notices: NoticeBoard;
+}
+
+/** The check of the configuration refuses topics in memory. What a user's own propagator can do shows only once it is open. */
+export function checkMergedTopics({ config }: CheckedPipeline, plugin: string, { topics }: StreamServices): void {
+  const inputs = inputsOf(config);
+  if (inputs.length === 0) return;
+  const unfit = [config.topic, ...inputs]
+    .map((name) => topics.get(name))
+    .find((topic) => topic && !topic.propagator.bounds);
+  if (unfit) throw new PluginError(plugin, 'generate', new Error(`merge needs topic ${unfit.name} on log or kafka`));
+}
+
+interface MergeParts {
+  readonly checked: CheckedPipeline;
+  readonly topic: Topic;
+  readonly lease: GeneratorLease | null;
+  readonly batchSize: number;
+}
+
+/** Reads the pipeline's inputs in the order of time: straight into a definition's steps, or into its topic. */
+export function runMerge(
+  request: MergeRequest,
+  { checked, topic, lease, batchSize }: MergeParts,
+  services: StreamServices,
+) {
+  const { config, operators } = checked;
+  const { seams } = services;
+  const facts = { topic: topic.name, round: services.rounds.of(config.storedName), pipelines: services.pipelines };
+  const storesState = operators.some(({ recipe }) => recipe.stateless !== true || recipe.keptTables?.length);
+  if (topic instanceof InputsTopic)
+    return feedSteps({ config, request, topic, lease, storesState, round: facts.round }, services);
+  void warnOfAppendTime(topic, seams);
+  // A hook's throw fails its whole batch, and the events that it adds need room in the same transaction.
+  const eventsMax = services.hooks.generated.isUsed()
+    ? batchSize
+    : (topic.propagator.bounds?.commitMax ?? topic.batchMax);
+  const copied = isMergedDefinition(config) ? withTags(request) : request;
+  return services.merges().run(config, withOutputRules(copied, facts), { seams, topic, eventsMax });
+}
+
+/** A plain record has no other time than its timestamp. */
+async function warnOfAppendTime({ name, propagator }: Topic, { log }: Seams): Promise<void> {
+  // A broker that does not respond shows in the merge itself.
+  if (await propagator.rewind?.stampsRecords().catch(() => false))
+    log.warn(
+      `merge: topic ${name} has LogAppendTime, so records from Kafka clients get the time of the merge instead of their own. Use CreateTime for it`,
+    );
 }
 
 interface RunnerParts {

@@ -27,7 +27,6 @@ import type { CheckedConfig, WrapHandler } from '../../base/config/check-pipelin
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { GeneratorLease, SharingNames } from '../../base/config/sharing.ts';
 import { MemoryWatch } from '../../base/memory/memory-watch.ts';
-import type { PipelineStatus } from '../../base/pipeline-status.ts';
 import type { PluginLoader } from '../../base/plugins/plugin-loader.ts';
 import { JoinedPublishes } from '../../base/topics/joined-publishes.ts';
 import type { Topic } from '../../base/topics/topic.ts';
@@ -44,7 +43,6 @@ import { Advances } from './advances.ts';
 import { attributeHints } from './attribute-hints.ts';
 import { type CatalogAccess, type Converter, NO_CATALOG, type PendingConversion } from './catalog-access.ts';
 import { hasCalls } from './end-pipelines.ts';
-import { InputWatch } from './input-watch.ts';
 import type { PipelineServices } from './make-pipeline.ts';
 import { openOnDemand, openOwnTopic } from './open-topics.ts';
 import { OtherPools } from './other-pools.ts';
@@ -56,8 +54,6 @@ import { Rounds } from './rounds.ts';
 /** @param signal  cancels all waits */
 type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGroups>;
 
-/** A healthy merge waits for a moment all the time. */
-const NOTED_WAIT_MS = 1000;
 const CONVERSION_LOOK_MS = 50;
 
 export interface RunningOptions {
@@ -137,7 +133,6 @@ export class RunningPipelines {
   readonly #converterOf: RunningOptions['converterOf'];
   #feeders: Feeders | undefined;
   #merges: Merges | undefined;
-  readonly #inputWatches = new WeakMap<Pipeline, { readonly round: string | undefined; readonly watch: InputWatch }>();
 
   constructor(
     options: RunningOptions,
@@ -281,42 +276,18 @@ export class RunningPipelines {
 
   /** Resolves once the values that were forwarded to their keys' homes have arrived. */
   async untilKept(name: string, signal?: AbortSignal): Promise<void> {
-    const { parts, intake } = this.byName.get(this.keepHandlers.ownerOf(name))?.stages.sink?.sink ?? {};
+    const { parts, intake } = this.byName.get(name)?.stages.sink?.sink ?? {};
     if (parts?.kept == null || intake?.store.isShared !== true) return;
     await raceAbort(untilHome(intake.store, this.ended.signal), signal);
   }
 
-  longWaitOf(pipeline: Pipeline): string | null {
-    return this.#feeders?.waits.longWaitOf(pipeline) ?? null;
+  /** Undefined until a pipeline has asked its feeders. Unlike `services.feeders`, it loads nothing. */
+  get feederWaits(): Feeders['waits'] | undefined {
+    return this.#feeders?.waits;
   }
 
-  /** What `status` adds for a pipeline with operators. */
-  streamStatusOf(pipeline: Pipeline, { state }: PipelineStatus): Partial<PipelineStatus> {
-    const sink = pipeline.stages.sink?.sink;
-    const runner = sink?.parts.options.runner;
-    if (sink === undefined || runner?.report === undefined) return {};
-    const tables = this.services.keyStates.get(pipeline.name)?.tables ?? [];
-    const waitOf = (waiter: 'merge' | 'idle') =>
-      this.#feeders?.waits.causeAfter(NOTED_WAIT_MS, pipeline, waiter) ?? null;
-    return runner.report({
-      isPaused: state === 'paused',
-      parkedPartitions: pipeline.parked().map(({ partition }) => partition),
-      mergeWait: waitOf('merge'),
-      idleWait: waitOf('idle'),
-      keptBy: (step) => sink.intake.feed.sizeOfTable(tables.some(({ name }) => name === step) ? step : ''),
-    });
-  }
-
-  /** A reprocess reads everything again, so each round has its own. */
-  inputWatchOf(pipeline: Pipeline): InputWatch {
-    const { services } = this;
-    const config = this.config.pipelines.find(({ name }) => name === pipeline.name);
-    const round = config && services.rounds.of(config.storedName);
-    const known = this.#inputWatches.get(pipeline);
-    if (known !== undefined && known.round === round) return known.watch;
-    const watch = new InputWatch({ pipeline, services, merge: () => this.#merges?.runOf(pipeline) ?? null });
-    this.#inputWatches.set(pipeline, { round, watch });
-    return watch;
+  mergeRunOf(pipeline: Pipeline) {
+    return this.#merges?.runOf(pipeline) ?? null;
   }
 
   /** The services for stages that replace others, with a `run` that no stage has used. */

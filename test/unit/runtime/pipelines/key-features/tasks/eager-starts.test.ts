@@ -182,7 +182,7 @@ t('a running eager task is stored before a seek can skip its event', async () =>
   const { rig, clock, stateOf } = await withEagerTasks(lasting(900));
   await rig.publish(['a']);
   await clock.advance(25);
-  await rig.pipelines.seekAlone(async () => assert.is(await stateOf('a'), 'started a'));
+  await rig.pipelines.maintenance.seekAlone(async () => assert.is(await stateOf('a'), 'started a'));
 });
 
 t('a result with a reply does not wait for a slot behind a flood', async () => {
