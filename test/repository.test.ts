@@ -240,6 +240,14 @@ repository('no import cycles, types included', () => {
   assertNone(findCycles(new Map(product.map((file) => [file.path, file]))).map((cycle) => cycle.join(' -> ')));
 });
 
+repository('one file starts worker threads', () => {
+  const starters = product.filter(({ text }) => /\bnew Worker\(/.test(text.code));
+  assert.equal(
+    starters.map(({ path }) => path),
+    ['runtime/kit/thread-entry.ts'],
+  );
+});
+
 repository('uvu is imported by test/support/suite.ts alone', () => {
   const importers = [...sources.values()].filter(({ imports }) =>
     imports.some(({ specifier }) => specifier.startsWith('uvu')),

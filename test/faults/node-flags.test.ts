@@ -1,9 +1,11 @@
 /** Flags and preloads of Node.js that reach into our threads. */
 
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'threadkeeper/client';
 import { eventually } from '../support/eventually.ts';
+import { THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { type CommandOptions, startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -67,6 +69,22 @@ t('messages from others change nothing, in either direction, even if they look l
     await client.close();
   }
   assert.not.match(started.stderr, /lost|is down|failed/);
+});
+
+t('a program that node reads with --input-type=module can read past values', () => {
+  const config = { ensemble: { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'typed') } };
+  const program = `import { start } from 'threadkeeper';
+    import { connect } from 'threadkeeper/client';
+    const runtime = await start({ config: ${JSON.stringify(config)}, log() {} });
+    const client = await connect(runtime.connectString);
+    await client.create('/price', '1');
+    const { stat } = await client.getData('/price');
+    await client.setData('/price', '2');
+    console.log(String((await client.at(stat.mzxid).getData('/price')).data));
+    await client.close();
+    await runtime.close();`;
+  const options = { cwd: THIS_CHECKOUT, encoding: 'utf8', timeout: 60_000 } as const;
+  assert.is(execFileSync(process.execPath, ['--input-type=module', '-e', program], options), '1\n');
 });
 
 for (const options of [

@@ -7,12 +7,13 @@
  * a time.
  */
 
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import type { HistoryAnswer, HistoryTicket } from '../../../core/ensemble/history/past-records.ts';
 import type { TreeOptions } from '../../../core/ensemble/tree/tree-state.ts';
 import { counterOf, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
 import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { describeError, type Log } from '../../kit/logger.ts';
+import { startThread } from '../../kit/thread-entry.ts';
 import type { ReplicaDirectories } from '../storage/replica-place.ts';
 
 export interface HistoryThreadData {
@@ -109,7 +110,7 @@ export class HistoryService {
 
   #startWorker(): Worker {
     const { place, tree } = this.#options;
-    const worker = new Worker(new URL('./history-thread.js', import.meta.url), {
+    const worker = startThread(new URL('./history-thread.js', import.meta.url), {
       workerData: { place, tree } satisfies HistoryThreadData,
       name: 'history',
     });

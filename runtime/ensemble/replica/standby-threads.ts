@@ -4,9 +4,10 @@
  */
 
 import { existsSync } from 'node:fs';
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { marked } from '../../kit/bus/own-messages.ts';
-import { guardOutput, keepOutputFlowing } from '../../kit/logger.ts';
+import { guardOutput } from '../../kit/logger.ts';
+import { startThread } from '../../kit/thread-entry.ts';
 import type { StandbyThreadData, ToReplicaThread } from './thread-messages.ts';
 
 interface StandbyOptions {
@@ -27,7 +28,7 @@ export class StandbyThreads {
   readonly #onReturned: ((thread: Worker) => void) | undefined;
   readonly #waiting = new Map<Worker, () => void>();
 
-  constructor({ count, storage, parked = [], onReturned, start = startThread }: StandbyOptions) {
+  constructor({ count, storage, parked = [], onReturned, start = startReplicaThread }: StandbyOptions) {
     this.#start = () => start({ storage });
     this.#onReturned = onReturned;
     for (const thread of parked) this.#add(thread);
@@ -111,16 +112,15 @@ function threadFile(): URL {
   return chosen;
 }
 
-export function startThread(workerData: StandbyThreadData): Worker {
+export function startReplicaThread(workerData: StandbyThreadData): Worker {
   // The threads' logs are piped to the process's stderr.
   guardOutput('stderr');
-  const thread = new Worker(threadFile(), {
+  return startThread(threadFile(), {
     name: 'replica',
     workerData,
-    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB },
-    // Saves a tenth of the loading time: the module paths are real paths already. But `execArgv` replaces the options
+    youngMiB: YOUNG_MIB,
+    // Saves a tenth of the loading time: the module paths are real paths already. But it replaces the flags
     // that a thread inherits from the process, so it is not used where there are any.
-    ...(process.execArgv.length === 0 ? { execArgv: ['--preserve-symlinks'] } : {}),
+    flags: process.execArgv.length === 0 ? ['--preserve-symlinks'] : undefined,
   });
-  return keepOutputFlowing(thread);
 }

@@ -5,7 +5,7 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { type MessagePort, Worker } from 'node:worker_threads';
+import type { MessagePort, Worker } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { BackupStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
@@ -20,6 +20,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { startThread } from '../../../kit/thread-entry.ts';
 import { wholeProcess } from '../../../kit/whole-process.ts';
 import type { RestoredBackup } from '../../../pipelines/event-path/crashes/backup-wait.ts';
 import type { MomentKeeper } from '../backup/moment.ts';
@@ -317,11 +318,11 @@ export class ContinuousBackup {
     const { port1, port2: port } = makeControlPorts();
     const { credentials, ...settings } = this.#plan.settings;
     const credentialsPort = credentials ? serveCredentials(credentials) : null;
-    const worker = new Worker(new URL('./writer-thread.js', import.meta.url), {
+    const worker = startThread(new URL('./writer-thread.js', import.meta.url), {
+      name: 'backup',
       workerData: { ...this.#plan, settings, port, credentialsPort } satisfies WriterData,
       transferList: credentialsPort === null ? [port] : [port, credentialsPort],
-      // Other flags of the process may be invalid for a thread, or load the application's own modules into it.
-      execArgv: process.execArgv.filter((flag) => /^--(no-)?use[-_]env[-_]proxy\b/.test(flag)),
+      flags: process.execArgv.filter((flag) => /^--(no-)?use[-_]env[-_]proxy\b/.test(flag)),
     });
     ownThread(worker);
     worker.on('message', (stall: string) => this.#log('warn', `the backup is held up: ${stall}`));

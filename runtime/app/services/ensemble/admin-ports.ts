@@ -1,10 +1,10 @@
 /** The main thread's side of admin-thread.ts: starts that thread, and reports to it when it asks. */
 
-import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import { fromPlainError, type PlainError } from '../../../kit/bus/plain-error.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { startThread } from '../../../kit/thread-entry.ts';
 import type { ProcessView } from './connected-pages.ts';
 
 export interface AdminThreadData extends Pick<EnsembleConfig, 'host' | 'adminPort' | 'metricsPort'> {
@@ -25,10 +25,10 @@ export async function openAdminPorts(
   view: () => ProcessView,
   log: Log,
 ): Promise<() => Promise<unknown>> {
-  const worker = new Worker(new URL('./admin-thread.js', import.meta.url), {
+  const worker = startThread(new URL('./admin-thread.js', import.meta.url), {
+    name: 'admin',
     workerData: { host: adminHost ?? host, adminPort, metricsPort, view: view() } satisfies AdminThreadData,
-    // The flags of the process may be invalid for a thread, or load the application's own modules into it.
-    execArgv: [],
+    flags: [],
   });
   try {
     await new Promise<void>((resolve, reject) => {

@@ -1,12 +1,12 @@
 /** On the main thread: one worker thread that runs the app, from its start to its exit. */
 
-import { MessageChannel, Worker } from 'node:worker_threads';
+import { MessageChannel, type Worker } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
 import { ControlDownError, type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
-import { guardOutput, keepOutputFlowing } from '../../../kit/logger.ts';
+import { guardOutput } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
-import { threadEntryOf } from '../../../kit/thread-entry.ts';
+import { startThread } from '../../../kit/thread-entry.ts';
 import { wholeProcess } from '../../../kit/whole-process.ts';
 import type { PortClient } from '../../calls/link/port-client.ts';
 import { acceptCallPorts } from './call-ports.ts';
@@ -95,17 +95,17 @@ export class ThreadHandle {
 
 function startWorker(data: Omit<ThreadData, 'isAppThread' | 'argv' | 'release'>): Worker {
   const facts = { isAppThread: true, argv: process.argv, release: import.meta.packDigest } as const;
-  const worker = new Worker(threadEntryOf(new URL('./app-thread.js', import.meta.url)), {
+  const worker = startThread(new URL('./app-thread.js', import.meta.url), {
     name: 'app',
     workerData: { ...data, ...facts } satisfies ThreadData,
     transferList: [data.threadCalls, data.mainCalls, data.callPorts, data.halt.port],
-    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB },
+    youngMiB: YOUNG_MIB,
   });
   ownThread(worker);
   // The thread's log guards only that thread's streams, and a closed pipe fails here.
   guardOutput('stderr');
   worker.stdout.once('data', () => guardOutput('stdout'));
-  return keepOutputFlowing(worker);
+  return worker;
 }
 
 export function describeDeath(cause: unknown): string {

@@ -4,11 +4,10 @@
  * Sessions learn of the end only once the thread has exited. Its stores are free by then, so the next thread can open them.
  */
 
-import { type MessagePort, Worker } from 'node:worker_threads';
+import type { MessagePort, Worker } from 'node:worker_threads';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
-import { keepOutputFlowing } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
-import { threadEntryOf } from '../../../kit/thread-entry.ts';
+import { startThread } from '../../../kit/thread-entry.ts';
 import { PulseWatch } from '../../base/handler/pulse-watch.ts';
 import { Activity, type Running } from './activity.ts';
 import type { Opening } from './protocol.ts';
@@ -43,13 +42,13 @@ export class PoolThread {
   #end: Omit<ThreadEnd, 'running'> | null = null;
 
   constructor() {
-    const worker = new Worker(threadEntryOf(new URL('../worker-side/steps-thread.js', import.meta.url)), {
+    const worker = startThread(new URL('../worker-side/steps-thread.js', import.meta.url), {
       name: 'steps',
       workerData: { stepsActivity: this.#activity.memory },
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB },
+      youngMiB: YOUNG_MIB,
     });
     ownThread(worker);
-    this.#worker = keepOutputFlowing(worker);
+    this.#worker = worker;
     this.#watch = this.#watchPulse();
     worker.on('error', (error) => (this.#end ??= { cause: causeOf(error), isPlanned: false }));
     this.exited = new Promise((resolve) => worker.once('exit', (code) => resolve(this.#onExit(code))));
