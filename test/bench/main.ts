@@ -18,6 +18,7 @@ import { kafkaCommitsBench } from './kafka-commits-bench.ts';
 import { kafkaCostBench } from './kafka-cost-bench.ts';
 import { kafkaJobsBench } from './kafka-jobs-bench.ts';
 import { keysBench } from './keys-bench.ts';
+import { liveEventBench } from './live-event-bench.ts';
 import { liveTablesBench } from './live-tables-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
@@ -65,6 +66,7 @@ const BENCHES = {
   chunks: chunksBench,
   streams: streamsBench,
   'one-pipeline': onePipelineBench,
+  'live-event': liveEventBench,
   'step-threads': stepThreadsBench,
   hold: holdBench,
   'live-tables': liveTablesBench,

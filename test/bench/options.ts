@@ -99,6 +99,7 @@ export const HELP = `npm run bench -- <name> [options]
               --baseline takes several, with commas. Without --sides ours, it only counts their bytes
   one-pipeline
               a definition with keep beside a handler with state: commits, bytes, topics and times. It fails if a count misses its floor
+  live-event  one live event in a definition that merges, and in one that does not: messages to other threads, and processor time
   step-threads
               a definition on a backlog with 0, 1 and 2 threads: its rate, the time of each thread, the host's p99 and memory
   hold        the windows that a backlog keeps open, and the time that the hold adds to a live result (--only backlog|live|pools)
@@ -128,7 +129,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20; tracing: 6)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: ^ begins a name, and $ ends it)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, host, one-pipeline: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, host, live-event, one-pipeline: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
   --sizes N,N          host: the jobs in the backlog (20000,200000; --quick: 2000). Below 20000, its other loads shrink too
   --thread WHICH       host: our app on the main thread, with ownThread, or both: main, own or both (both)

@@ -22,6 +22,7 @@ export interface OpenEventLogOptions {
   /** See `EventLogOptions`. */
   readonly firstOffset?: number | undefined;
   readonly isStandIn?: boolean;
+  readonly isOnlyWriter?: boolean;
   /** Only for an ensemble in memory. */
   readonly memory?: MemoryParts;
 }
@@ -35,6 +36,7 @@ export async function openEventLog({
   memory,
   firstOffset,
   isStandIn = false,
+  isOnlyWriter = false,
 }: OpenEventLogOptions): Promise<EventLog> {
   const hosts = inMemory
     ? (await import('./owners/memory-hosts.ts')).memoryHosts(ensemble, log, memory)
@@ -55,6 +57,7 @@ export async function openEventLog({
     firstOffset,
     firstProducerId,
     isStandIn,
+    isOnlyWriter,
     directories: inMemory ? undefined : directories,
     ignoresCase: !inMemory && directories !== undefined && ignoresCase(directories.dataDir),
   });

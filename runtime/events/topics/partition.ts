@@ -54,6 +54,8 @@ export interface PartitionOptions {
   /** See `OpenRequest`. */
   readonly refusal: () => string | null;
   readonly spaceRules: () => SpaceRules;
+  /** See `EventLogOptions`. */
+  readonly isOnlyWriter?: boolean | undefined;
   readonly firstOffset?: number | undefined;
   readonly owned: PartitionOwner;
   /** The version of its znode. */
@@ -95,8 +97,13 @@ interface OwnerHandle {
   /** Resolves once the answer to the last batch was handled. */
   answered: Promise<void>;
   spaceRules?: SpaceRules;
+  /** Where the events end that were in the log when it was first asked, or written from here. */
+  writtenEnd: number;
+  wasAskedForEnd?: boolean;
 }
 
+/** For a larger batch, a fetch adds little to the cost of its events. */
+const LATEST_BYTES_MAX = 16 << 10;
 const READ_UNCOMMITTED = 0;
 const READ_COMMITTED = 1;
 /** Special ListOffsets timestamps. */
@@ -136,6 +143,8 @@ export class Partition {
   #plain: LogRange = { first: 0, next: 0 };
   /** Whether readers may see more than the owner has reported: markers were sent since, or its reports are spaced out. */
   #mayShowMore = false;
+  /** See `watchToRead`. */
+  #latest: CommittedBatch | null = null;
   /** Called after each change: listeners wait for an owner, or for events. */
   readonly #watchers = new Set<() => void>();
   readonly #followers = new Map<(batch: CommittedBatch) => void, () => boolean>();
@@ -212,6 +221,7 @@ export class Partition {
 
   /** Makes the next reads go to the files. Waits for an owner. */
   async uncache(): Promise<void> {
+    this.#latest = null;
     await this.#atOwner(({ link, handle }) => link.uncache(handle));
   }
 
@@ -227,7 +237,7 @@ export class Partition {
   /** Removes records from its files. If the partition moves meanwhile, the next owner starts over. @throws OwnerError */
   async erase(request: EraseRequest): Promise<ErasedRecords> {
     const erased = await this.#atOwner(async ({ link, handle }) => {
-      const answer = await link.erase(handle, request);
+      const answer = await link.erase(handle, request).finally(() => (this.#latest = null));
       if (answer === null) throw new OwnerGoneError(link.replica);
       return answer;
     });
@@ -286,6 +296,7 @@ export class Partition {
     const opening = this.#opening;
     this.#leaving = null;
     this.#opening = null;
+    this.#latest = null;
     this.#queue.lost();
     if (opening !== null) for (const giveUp of [...opening.asking]) giveUp(new OwnerGoneError(opening.link.replica));
     this.#changed();
@@ -337,7 +348,7 @@ export class Partition {
     }
     // It has the current format from now on.
     this.#owned = { ...this.#owned, highWater: null };
-    const opening: OwnerHandle = { link, handle, asking: new Set(), answered: Promise.resolve() };
+    const opening: OwnerHandle = { link, handle, asking: new Set(), answered: Promise.resolve(), writtenEnd: 0 };
     this.#opening = opening;
     this.sendSpaceRules();
     this.#stoppedFor = null;
@@ -373,6 +384,9 @@ export class Partition {
 
   /** Committed events from an offset on. Waits for an owner; null once the partition is closed. */
   async read(from: number, bytesMax: number): Promise<ReadReply | null> {
+    const latest = this.#latest;
+    if (latest?.first === from && from >= this.start)
+      return { bytes: latest.bytes, aborted: [], next: latest.next, problem: null };
     return await this.#atOwner(async ({ link, handle }) => {
       // A reader whose next events were removed by retention continues where the log begins.
       const start = Math.max(from, this.start);
@@ -416,7 +430,20 @@ export class Partition {
 
   /** Where the written events end, including those that readers cannot see yet. Null once closed. */
   async writtenEnd(): Promise<number | null> {
-    return await this.#atOwner(({ link }) => this.#listOffset(link, LATEST, READ_UNCOMMITTED));
+    if (this.#showsAllWritten) return this.highWater;
+    return await this.#atOwner(async (opening) => {
+      const end = await this.#listOffset(opening.link, LATEST, READ_UNCOMMITTED);
+      [opening.writtenEnd, opening.wasAskedForEnd] = [Math.max(opening.writtenEnd, end), true];
+      return end;
+    });
+  }
+
+  /** Whether the owner can have nothing beyond the high-water mark (E677). */
+  get #showsAllWritten(): boolean {
+    const opening = this.#opening;
+    if (this.#options.isOnlyWriter !== true || opening?.wasAskedForEnd !== true || this.#leaving !== null) return false;
+    const isAtRest = this.#isComplete && this.#queue.isAtRest && this.#markers.size === 0 && !this.#mayShowMore;
+    return isAtRest && opening.writtenEnd <= this.highWater && this.#closedFor === null;
   }
 
   /** Asks the owner, because `start` follows a removal only with its next report. */
@@ -493,6 +520,18 @@ export class Partition {
     return () => this.#followers.delete(listener);
   }
 
+  /** Like `watch`, for a listener that reads at once. It gets the latest batch that was written here without asking the owner. */
+  watchToRead(listener: () => void): () => void {
+    const keep = (batch: CommittedBatch): void => {
+      this.#latest = batch.bytes.length <= LATEST_BYTES_MAX ? batch : null;
+    };
+    const stops = [this.watch(listener), this.follow(keep, () => false)];
+    return () => {
+      for (const stop of stops) stop();
+      this.#latest = null;
+    };
+  }
+
   /** Resolves once the condition holds, or the partition is closed. */
   until(condition: () => boolean): Promise<void> {
     return new Promise((resolve) => {
@@ -546,7 +585,7 @@ export class Partition {
       // Followers read these bytes instead of the owner's.
       if (answer.logAppendTimeMs >= 0) stampAppendTime(bytes, 0, answer.logAppendTimeMs);
       if (answer.errorCode !== KafkaErrorCode.none) this.#onRefused(opening, batch, answer);
-      else this.#onWritten(batch, new WrittenBatch(bytes, answer.baseOffset, events.length, copies));
+      else this.#onWritten(opening, batch, new WrittenBatch(bytes, answer.baseOffset, events.length, copies));
     } catch (error) {
       // Without an owner it waits for the next one.
       if (!(error instanceof OwnerGoneError)) this.#tellRefused(batch, error);
@@ -563,7 +602,8 @@ export class Partition {
     return encodeEvents(events, { stamp, nowMs: this.#options.nowMs(), timesMs: items[0]?.timesMs });
   }
 
-  #onWritten(batch: WriteBatch<ProduceItem>, written: CommittedBatch): void {
+  #onWritten(opening: OwnerHandle, batch: WriteBatch<ProduceItem>, written: CommittedBatch): void {
+    opening.writtenEnd = Math.max(opening.writtenEnd, written.next);
     if (!this.#queue.answered(batch)) return;
     const { bytes, first, next } = written;
     const hasPriority = batch.items.some(({ events }) => events.some(({ priority }) => priority !== undefined));

@@ -105,6 +105,7 @@ export class EventLogPart implements Part {
       directories: replicas.config,
       firstOffset: restoreOf(replicas.config)?.firstOffset,
       isStandIn: role.isStandIn,
+      isOnlyWriter: replicas.config.kafkaPort === null,
       log,
       znodes,
     });

@@ -29,7 +29,7 @@ export function topicBounds(topic: TopicLog): TopicBounds {
     startOf: (partition) => topic.partition(partition).latestStart(),
     watch(listener, signal) {
       for (const partition of topic.partitions)
-        signal.addEventListener('abort', partition.watch(listener), { once: true });
+        signal.addEventListener('abort', partition.watchToRead(listener), { once: true });
     },
   };
 }
