@@ -119,6 +119,15 @@ t('Kafka has its lag, and a second app without a prefix is refused', async () =>
   assert.not.match(lines.join('\n'), 'cannot copy');
 });
 
+t('of two apps that start together, at most one keeps running', async () => {
+  const started = await Promise.allSettled([startApp('one'), startApp('other')]);
+  const isRefused = async (one: (typeof started)[number]): Promise<boolean> =>
+    /its own prefix/.test(
+      one.status === 'rejected' ? String(one.reason) : `${(await one.value.statusOf('usage')).stall?.detail}`,
+    );
+  await eventually(async () => (await Promise.all(started.map(isRefused))).includes(true), { withinMs: 90_000 });
+});
+
 t('a new ensemble continues from the offsets in Kafka, and warns', async () => {
   const first = await startApp('first');
   assert.is(await totalAfter(first, 20), 20);
