@@ -41,7 +41,8 @@ import {
 } from 'threadkeeper/plugin';
 import { JoinSides } from '../../core/events/notices/join-sides.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
-import { type Found, idOfPair, JOIN_EFFECTS, Joining, keyOfJoinEntry, type Side } from './shared/joining.ts';
+import { keyOfJoinEntry, type Side, SingleValues, type Waiting } from './shared/join-values.ts';
+import { idOfPair, JOIN_EFFECTS, Joining, sidesAlone } from './shared/joining.ts';
 
 const ms = { min: 0, max: 1e12, whole: true };
 
@@ -97,13 +98,18 @@ export default defineOperator({
     const { left, right, by, discarded, type } = options;
     const definition = new StateDefinition({ options, effects: changeEffects, log });
     const holds = options.hold ? 'watermark' : 'nothing';
-    const joining = new Joining<WaitingEvent>({ ...options, holds, repeatsPlaces: true }, log);
+    const goesAlone = sidesAlone(options);
+    const values = new SingleValues<WaitingEvent>({ goesAlone, repeatsPlaces: true });
+    const joining = new Joining({ ...options, holds }, values, log);
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
     const sides = followNotices && new JoinSides(options, followNotices);
     const paired = (side: Side, event: CloudEvent, other: CloudEvent | null) =>
       output(side === 'left' ? pair(event, other, type) : pair(other, event, type));
-    const alone = ({ side, event }: Found<WaitingEvent>) => ({ ...paired(side, event, null), isResult: true });
+    const alone = ({ side, payload }: Waiting<WaitingEvent>) => ({
+      ...paired(side, payload.event, null),
+      isResult: true,
+    });
     return {
       keyOfEntry: keyOfJoinEntry,
       timed: joining.timed,
@@ -116,7 +122,7 @@ export default defineOperator({
         if (side === null) return [output(event)];
         const key = keyAt(event, by);
         if (key === null)
-          return [joining.goesAlone(side) ? paired(side, event, null) : discardWithoutKey(event, by, discarded)];
+          return [goesAlone(side) ? paired(side, event, null) : discardWithoutKey(event, by, discarded)];
         definition.record(scope.state);
         const joined = joining.add(
           { side, key, timeMs, source: event.source, id: event.id, payload: { event } },
@@ -126,7 +132,7 @@ export default defineOperator({
         checkPartition(key, scope.partition);
         const expired = joined.alone.map(alone);
         if (joined.partners === null) return [...expired, discardLate(event, joined.watermarkMs, discarded)];
-        return [...expired, ...joined.partners.map((other) => paired(side, event, other.event))];
+        return [...expired, ...joined.partners.map((other) => paired(side, event, other.payload.event))];
       },
       tick(scope) {
         if (joining.hasBegun(scope.state)) definition.record(scope.state);
@@ -140,7 +146,7 @@ interface WaitingEvent {
   readonly event: CloudEvent;
 }
 
-function shown({ event }: WaitingEvent) {
+function shown({ payload: { event } }: Waiting<WaitingEvent>) {
   return { name: event.id, start: event.time, value: event.data ?? null };
 }
 
