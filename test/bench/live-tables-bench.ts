@@ -1,68 +1,118 @@
-/** What examples/analytics costs, how well `mapAsync` fills its slots, and what it costs. */
+/** What examples/analytics and its tables cost, how well `mapAsync` fills its slots, and what it costs. */
 
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { diskOf, seededHits } from '../programs/analytics-hits.ts';
+import { ALL_BRANCHES, type Branch } from '../programs/dashboard.ts';
 import { conditions, showConditions } from './conditions.ts';
-import type { Side } from './live-tables-side.ts';
+import type { Figures, Load } from './live-tables-side.ts';
 import type { BenchOptions } from './options.ts';
 import { recordSection } from './record.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
 
-const SIZES = { import: 100_000, live: 10, calls: 8000, instant: 100_000 };
-const QUICK_SIZES = { import: 2000, live: 1, calls: 500, instant: 2000 };
+const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
+const SIZES = { import: 100_000, backlog: 30_000, live: 10, calls: 8000, instant: 100_000 };
+const QUICK_SIZES = { import: 2000, backlog: 2000, live: 1, calls: 500, instant: 2000 };
 const ROWS = {
-  import: ['processor time for each imported hit, µs', 'aim: 60'],
+  import: ['processor time for each imported hit, µs', 'aim: 90'],
   disk: ['disk beyond the input topic after the import, % of that topic', 'floor: at most 100'],
+  together: ['a stored hit in four branches together, µs', 'aim: as apart'],
+  'together bytes': ['the same, bytes written', 'floor: no more than the baseline'],
+  apart: ['the same in each branch apart, with the cost of reading it counted once, µs', ''],
+  dense: ['50 hits for each second of event time, µs', 'aim: half of 0.1.3'],
+  'dense bytes': ['the same, bytes written', 'floor: no more than the baseline'],
+  sites: ['1,000 sites and one hit for each second, µs', 'aim: half of 0.1.3'],
+  'sites bytes': ['the same, bytes written', 'floor: no more than the baseline'],
   live: ['ten hits per second over HTTP, % of a core', 'aim: 5'],
   calls: ['`mapAsync` with calls of 10 ms, % of what its 16 slots allow', 'aim: 90'],
   instant: ['processor time that an instant `mapAsync` adds to each event, µs', 'aim: 10'],
 };
 
-type Figures = Partial<Record<string, number>>;
+/** By row. */
+type Measured = Partial<Record<string, number>>;
+type Run = (load: Load) => Promise<Figures & { readonly disk: number }>;
 
-export async function liveTablesBench(options: BenchOptions): Promise<void> {
-  const taken = conditions(options.directory);
-  const sizes = options.isQuick ? QUICK_SIZES : SIZES;
-  const sides = (['import', 'live', 'calls', 'instant'] as const).filter((side) => side.includes(options.only));
-  const all: Figures[] = [];
-  for (let run = 0; run < options.repeats; run += 1)
-    for (const side of sides) all.push(await measure(side, sizes[side], options.directory));
-  const rows = Object.entries(ROWS).flatMap(([name, [title = '', target = '']]) => {
-    const found = all.flatMap((figures) => figures[name] ?? []);
-    return found.length === 0 ? [] : [[title, showSpread(spreadOf(found)), target]];
+/** By the names that `--only` takes. */
+function partsOf(sizes: typeof SIZES): Readonly<Record<string, (run: Run) => Promise<Measured>>> {
+  const backlog = (sites: number, everyMs: number, branches: readonly Branch[] = ALL_BRANCHES): Load => ({
+    kind: 'backlog',
+    hits: sizes.backlog,
+    sites,
+    everyMs,
+    branches,
   });
-  const method = `examples/analytics imports an access log of ${sizes.import.toLocaleString('en')} hits in a new process. Its country service responds from memory. Processor time covers all threads.`;
-  const text = [
-    '## Live tables',
-    showConditions(taken),
-    method,
-    markdownTable([['', 'measured', 'aim'], ...rows]),
-  ].join('\n\n');
-  process.stdout.write(`${text}\n`);
-  if (options.record) recordSection('live-tables', text);
-  if (!options.isQuick && all.some(({ disk = 0 }) => disk > 100)) process.exitCode = 1;
+  const withBytes = (row: string, load: Load) => async (run: Run) => {
+    const { figure, bytes } = await run(load);
+    return { [row]: figure, [`${row} bytes`]: bytes };
+  };
+  return {
+    async import(run) {
+      const { figure, disk } = await run({ kind: 'import', size: sizes.import });
+      return { import: figure, disk };
+    },
+    together: withBytes('together', backlog(1, 20_000)),
+    async apart(run) {
+      const costOf = async (branches: readonly Branch[]) => (await run(backlog(1, 20_000, branches))).figure;
+      const reading = await costOf([]);
+      let apart = reading;
+      for (const branch of ALL_BRANCHES) apart += (await costOf([branch])) - reading;
+      return { apart };
+    },
+    dense: withBytes('dense', backlog(1, 20)),
+    sites: withBytes('sites', backlog(1000, 1000)),
+    live: async (run) => ({ live: (await run({ kind: 'live', size: sizes.live })).figure }),
+    calls: async (run) => ({ calls: (await run({ kind: 'calls', size: sizes.calls })).figure }),
+    instant: async (run) => ({ instant: (await run({ kind: 'instant', size: sizes.instant })).figure }),
+  };
 }
 
-async function measure(side: Side, size: number, directory: string): Promise<Figures> {
+export async function liveTablesBench(options: BenchOptions): Promise<void> {
+  const { directory, baseline, isQuick } = options;
+  const taken = conditions(directory);
+  const sizes = isQuick ? QUICK_SIZES : SIZES;
+  const wanted = options.only.split('|');
+  const parts = Object.entries(partsOf(sizes)).filter(([name]) => wanted.some((text) => name.includes(text)));
+  const roots = baseline === undefined ? [THIS_CHECKOUT] : [THIS_CHECKOUT, resolve(baseline)];
+  const sides = roots.map((root) => ({ root, all: [] as Measured[] }));
+  for (let round = 0; round < options.repeats; round += 1)
+    for (const [, part] of parts)
+      for (const { root, all } of sides) all.push(await part((load) => measure(root, load, directory)));
+  const spreadsOf = (row: string) => sides.map(({ all }) => spreadOf(all.flatMap((measured) => measured[row] ?? [])));
+  const rows = Object.entries(ROWS).flatMap(([row, [title = '', target = '']]) =>
+    spreadsOf(row)[0] === undefined ? [] : [[title, ...spreadsOf(row).map((one) => showSpread(one)), target]],
+  );
+  const method = `examples/analytics imports an access log of ${sizes.import.toLocaleString('en')} hits in a new process. Its country service responds from memory. The same tables without that service catch up on ${sizes.backlog.toLocaleString('en')} stored hits. Processor time covers all threads.`;
+  const head = ['', ...['measured', 'baseline'].slice(0, sides.length), 'aim'];
+  const text = ['## Live tables', showConditions(taken), method, markdownTable([head, ...rows])].join('\n\n');
+  process.stdout.write(`${text}\n`);
+  if (options.record) recordSection('live-tables', text);
+  const writesMore = (row: string): boolean => {
+    const [ours, theirs] = spreadsOf(row);
+    return row.endsWith('bytes') && (ours?.median ?? 0) > (theirs?.median ?? Infinity);
+  };
+  if (!isQuick && ((spreadsOf('disk')[0]?.median ?? 0) > 100 || Object.keys(ROWS).some(writesMore)))
+    process.exitCode = 1;
+}
+
+async function measure(root: string, load: Load, directory: string): ReturnType<Run> {
   mkdirSync(directory, { recursive: true });
   const cwd = mkdtempSync(join(directory, 'live-tables-'));
-  const child = fork(join(import.meta.dirname, 'live-tables-side.js'), [side, String(size)], { cwd, silent: true });
+  const side = join(import.meta.dirname, 'live-tables-side.js');
+  const child = fork(side, [root, JSON.stringify(load)], { cwd, silent: true });
   try {
-    child.on('message', (port) => void sendHits(child, Number(port), 100 * size));
+    if (load.kind === 'live') child.on('message', (port) => void sendHits(child, Number(port), 100 * load.size));
     const [printed, errors, [code]] = await Promise.all([
       child.stdout?.toArray(),
       child.stderr?.toArray(),
       once(child, 'exit'),
     ]);
-    if (code !== 0) throw new Error(`${side} has failed: ${errors?.join('')}`);
-    const figure = Number(printed?.join('').trim().split('\n').at(-1));
-    if (side !== 'import') return { [side]: figure };
-    const { input, others } = diskOf(cwd);
-    return { import: figure, disk: (100 * others) / input };
+    if (code !== 0) throw new Error(`${load.kind} has failed: ${errors?.join('')}`);
+    const figures: Figures = JSON.parse(printed?.join('').trim().split('\n').at(-1) ?? '');
+    const { input, others } = load.kind === 'import' ? diskOf(cwd) : { input: 1, others: 0 };
+    return { ...figures, disk: (100 * others) / input };
   } finally {
     rmSync(cwd, { recursive: true, force: true });
   }

@@ -1,15 +1,34 @@
-/** One measurement of live-tables-bench.ts, in its folder. It prints its figure. */
+/** One measurement of live-tables-bench.ts, in its folder. It prints its figures. */
 
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { defineApp } from 'threadkeeper';
-import { definePipeline, type Stream } from 'threadkeeper/streams';
-import { accessLogOf, countryOf, importExample, seededHits } from '../programs/analytics-hits.ts';
+import { pathToFileURL } from 'node:url';
+import type { Stream } from 'threadkeeper/streams';
+import { accessLogOf, countryOf, seededHits } from '../programs/analytics-hits.ts';
+import { type Branch, dashboardOf, eventsOf, type Traffic } from '../programs/dashboard.ts';
+import { importEntry } from './jobs/ours.ts';
+import { writtenBytes } from './process-cost.ts';
 import { spreadOf } from './spread.ts';
 import { publish, workOff } from './streams/backlogs.ts';
+
+export type Load =
+  | { readonly kind: 'import' | 'live' | 'calls' | 'instant'; readonly size: number }
+  | ({ readonly kind: 'backlog'; readonly branches: readonly Branch[] } & Traffic);
+
+export interface Figures {
+  readonly figure: number;
+  /** Of a backlog: the bytes that the process has written for each hit, until it has stopped. */
+  readonly bytes?: number;
+}
+
+const [root = '', json = ''] = process.argv.slice(2);
+const { defineApp } = await importEntry<typeof import('threadkeeper')>(root, '.');
+const { definePipeline } = await importEntry<typeof import('threadkeeper/streams')>(root, './streams');
+const importExample = (file: string) => import(pathToFileURL(join(root, 'examples/analytics', file)).href);
 
 const CONCURRENCY = 16;
 const CALL_MS = 10;
@@ -93,8 +112,26 @@ async function callInstantly(count: number): Promise<number> {
   return (spreadOf(added.slice(1))?.median ?? Number.NaN) / count;
 }
 
-const SIDES = { import: importLog, live: serve, calls: call, instant: callInstantly };
-export type Side = keyof typeof SIDES;
+/** Processor time for each stored hit. It includes the stop, because that saves what the run has put off. */
+async function catchUp(traffic: Traffic, branches: readonly Branch[]): Promise<Figures> {
+  const app = defineApp({ handlers: [dashboardOf(definePipeline, branches)], config: {} });
+  const events = eventsOf(traffic);
+  await app.pause('site');
+  while (events.length > 0) await app.publish('hits', events.splice(0, 2000));
+  const bytesBefore = writtenBytes([process.pid]);
+  const micros = await microsOf(async () => {
+    await app.resume('site');
+    await app.catchUp('site');
+    await app.stop();
+  });
+  return { figure: micros / traffic.hits, bytes: (writtenBytes([process.pid]) - bytesBefore) / traffic.hits };
+}
 
-const [side, size] = process.argv.slice(2);
-process.stdout.write(`${await SIDES[side as Side](Number(size))}\n`, () => process.exit());
+async function figuresOf(load: Load): Promise<Figures> {
+  if (load.kind === 'backlog') return await catchUp(load, load.branches);
+  return {
+    figure: await { import: importLog, live: serve, calls: call, instant: callInstantly }[load.kind](load.size),
+  };
+}
+
+process.stdout.write(`${JSON.stringify(await figuresOf(JSON.parse(json)))}\n`, () => process.exit());

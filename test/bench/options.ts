@@ -77,7 +77,7 @@ export const HELP = `npm run bench -- <name> [options]
               --baseline measures that checkout instead
   tenants     reading a backlog of 100,000 into the index (--only read), and 1,000,000 waiting jobs or tasks (--only memory)
   live-tables examples/analytics: an import and its disk (--only import), ten hits per second (live); the slots of mapAsync (calls),
-              and its cost (instant)
+              and its cost (instant); its tables on a backlog (together, apart), with 50 hits per second (dense) and 1,000 sites (sites). Separate several by |
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
               Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).
@@ -129,7 +129,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20; tracing: 6)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: ^ begins a name, and $ ends it)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, host, live-event, one-pipeline: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, host, live-event, one-pipeline, live-tables: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
   --sizes N,N          host: the jobs in the backlog (20000,200000; --quick: 2000). Below 20000, its other loads shrink too
   --thread WHICH       host: our app on the main thread, with ownThread, or both: main, own or both (both)

@@ -67,7 +67,8 @@ class StoredSlots implements Slots {
   }
 
   #between(from: string, below: string, max: number | undefined): ReturnType<Slots['range']> {
-    const [start, trailing] = [this.#prefix.length, this.#suffix.length];
+    const start = this.#prefix.length;
+    const trailing = this.#suffix.length;
     return this.#state
       .range(from, below, max)
       .map(([name, value]) => [name.slice(start, name.length - trailing), value]);

@@ -31,6 +31,8 @@ export const HOMES_NOTE = 'kept-homes';
 /** Room for the rest of a key record. */
 export const RECORD_CHARS = 100;
 
+/** The longest JSON of a character. */
+const ESCAPED_CHARS = 6;
 const NUMBER_DIGITS = 8;
 const NUMBER_CHARS_MAX = 25;
 const TABLE_LEAD = '\uffff'.repeat(4);
@@ -124,6 +126,17 @@ export function scalarCharsMax(value: unknown): number {
   if (typeof value !== 'number') return 'false'.length;
   if (value >>> 0 !== value) return NUMBER_CHARS_MAX;
   return value < 10 ? 1 : value < 1e3 ? 3 : value < 1e6 ? 6 : NUMBER_CHARS_MAX;
+}
+
+/** The same for any plain JSON. Infinity if it has a number that JSON lacks. */
+export function charsMaxOf(value: unknown): number {
+  if (typeof value === 'string') return 2 + ESCAPED_CHARS * value.length;
+  if (typeof value === 'number' && !Number.isFinite(value)) return Infinity;
+  if (typeof value !== 'object' || value === null) return scalarCharsMax(value);
+  let chars = 2;
+  if (Array.isArray(value)) for (const item of value) chars += 1 + charsMaxOf(item);
+  else for (const name in value) chars += 4 + ESCAPED_CHARS * name.length + charsMaxOf(Reflect.get(value, name));
+  return chars;
 }
 
 /** Whether a value whose JSON has up to so many characters may not fit into its record. */

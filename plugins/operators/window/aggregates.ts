@@ -134,6 +134,24 @@ function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule):
   }
 }
 
+interface NamedRule {
+  readonly name: string;
+  readonly rule: AggregateRule;
+  readonly aggregate: Aggregate;
+}
+
+const LISTS = new WeakMap<AggregateRules, readonly NamedRule[]>();
+
+/** Each value goes through it, so it is made once. */
+function listOf(rules: AggregateRules): readonly NamedRule[] {
+  let list = LISTS.get(rules);
+  if (list === undefined) {
+    list = Object.entries(rules).map(([name, rule]) => ({ name, rule, aggregate: aggregateOf(rule) }));
+    LISTS.set(rules, list);
+  }
+  return list;
+}
+
 const NEED_NUMBERS = new Set<AggregateRule['by']>(['sum', 'min', 'max', 'mean', 'percentile']);
 
 /** Only a definition has `top`. */
@@ -151,6 +169,11 @@ export function hasPieces(rules: AggregateRules): boolean {
   return Object.values(rules).some(({ by }) => WITH_PIECES.has(by));
 }
 
+/** Whether a result needs more than the accumulator. That of `top` does only after a change of its `max`. */
+export function readsPieces(rules: AggregateRules): boolean {
+  return Object.values(rules).some(({ by }) => by === 'percentile');
+}
+
 /** @param before  null for a new window */
 export function accumulate(
   rules: AggregateRules,
@@ -159,11 +182,10 @@ export function accumulate(
   pieces: Pieces,
 ): Accumulator {
   const after: Record<string, unknown> = {};
-  for (const name of Object.keys(rules)) {
-    const rule = rules[name] as AggregateRule;
+  for (const { name, rule, aggregate } of listOf(rules)) {
     const state = stateFor(rule, before?.[name]);
     const value = valueFor(rule, timed);
-    after[name] = value === undefined ? state : aggregateOf(rule).add(state, value, timed.timeMs, pieces);
+    after[name] = value === undefined ? state : aggregate.add(state, value, timed.timeMs, pieces);
   }
   return after;
 }
@@ -189,13 +211,8 @@ export function valueFor({ by, of, take }: AggregateRule, timed: TimedValue): un
 
 export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator, pieces: Pieces): Accumulator {
   const merged: Record<string, unknown> = {};
-  for (const name of Object.keys(rules)) {
-    const rule = rules[name] as AggregateRule;
-    merged[name] = aggregateOf(rule).merge(
-      stateFor(rule, ownState(a, name)),
-      stateFor(rule, ownState(b, name)),
-      pieces,
-    );
+  for (const { name, rule, aggregate } of listOf(rules)) {
+    merged[name] = aggregate.merge(stateFor(rule, ownState(a, name)), stateFor(rule, ownState(b, name)), pieces);
   }
   return merged;
 }
@@ -211,9 +228,7 @@ export function resultsOf(
   pieces: Pieces,
 ): Readonly<Record<string, unknown>> {
   const results: Record<string, unknown> = {};
-  for (const name of Object.keys(rules)) {
-    const rule = rules[name] as AggregateRule;
-    results[name] = aggregateOf(rule).result(stateFor(rule, state[name]), pieces);
-  }
+  for (const { name, rule, aggregate } of listOf(rules))
+    results[name] = aggregate.result(stateFor(rule, state[name]), pieces);
   return results;
 }

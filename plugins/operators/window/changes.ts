@@ -8,9 +8,10 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { isSame } from '../../../core/events/plan/differences.ts';
-import { type Accumulator, type AggregateRules, hasPieces, resultsOf } from './aggregates.ts';
+import { type Accumulator, type AggregateRules, hasPieces, readsPieces, resultsOf } from './aggregates.ts';
 import { type Grid, type GridOptions, gridOf, hasZonePart, longestMs } from './grids.ts';
 import { Pieces, release } from './pieces.ts';
+import { LazyResults, type Results } from './windows.ts';
 
 /** The options that give the state its meaning. */
 export interface Layout extends GridOptions {
@@ -141,6 +142,7 @@ export class Reader {
   readonly kinds: Label['kinds'];
   readonly #unlabelledKinds: Label['kinds'];
   readonly #unlabelledGrid: Grid | null;
+  readonly #mayBeLazy: boolean;
 
   constructor(layout: Layout, change: Change | null) {
     this.aggregates = layout.aggregates;
@@ -152,6 +154,7 @@ export class Reader {
     this.kinds = kindsOf(layout);
     this.#unlabelledKinds = change === null ? this.kinds : kindsOf(change.unlabelled);
     this.#unlabelledGrid = gridOf(change?.unlabelled ?? layout) ?? gridOf(layout);
+    this.#mayBeLazy = change === null && !readsPieces(layout.aggregates);
   }
 
   /** An aggregate with a new `by` begins empty. */
@@ -161,8 +164,14 @@ export class Reader {
     return Object.fromEntries(Object.entries(sum).filter(([name]) => kinds[name] === this.kinds[name]));
   }
 
-  resultsOf(state: StateStore, key: string, window: StoredWindow): Readonly<Record<string, unknown>> {
+  resultsOf(state: StateStore, key: string, window: StoredWindow): Results {
     return resultsOf(this.aggregates, this.sumOf(window), new Pieces(state, key));
+  }
+
+  /** Like `resultsOf`, for a window that is still open. */
+  earlyResultsOf(state: StateStore, key: string, window: StoredWindow): Results | LazyResults {
+    if (!this.#mayBeLazy || window.label?.isPartial === true) return this.resultsOf(state, key, window);
+    return new LazyResults(this.sumOf(window), (sum) => resultsOf(this.aggregates, sum, new Pieces(state, key)));
   }
 
   /** Like `sumOf`, for a window that is written again. It releases the pieces of the aggregates that it leaves out. */

@@ -22,7 +22,7 @@ export const DISTINCT = spilling<string, Spilled>({
   add(state, piece, pieces) {
     if (isIn(state.sets, piece, pieces)) return state;
     pieces.put(state.sets[0], piece, 1);
-    return { ...state, count: state.count + 1 };
+    return { sets: state.sets, count: state.count + 1 };
   },
   // An exact count has to compare the sessions. It reads the smaller one, so a value is read again only when its session has doubled.
   merge(larger, smaller, pieces) {

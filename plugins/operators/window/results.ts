@@ -1,8 +1,10 @@
 /** Turns a window's result into an event, or into an item for `events state`. */
 
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
-import type { InspectedWindow, WindowResult } from './windows.ts';
+import { isoTime } from '../../../core/kit/iso-time.ts';
+import { type InspectedWindow, LazyResults, type WindowResult } from './windows.ts';
 
+const YEAR_10000_MS = 253_402_300_800_000;
 const BOUNDS_MAX = 256;
 /** All keys have the same few windows, but a definition may have several kinds of them. */
 const BOUND_TEXTS = new Map<number, string>();
@@ -12,14 +14,15 @@ function boundText(ms: number): string {
   const known = BOUND_TEXTS.get(ms);
   if (known !== undefined) return known;
   if (BOUND_TEXTS.size === BOUNDS_MAX) BOUND_TEXTS.clear();
-  const text = new Date(ms).toISOString();
+  // `isoTime` is several times faster, which counts for sessions. But it would clamp the others.
+  const text = Number.isInteger(ms) && ms >= 0 && ms < YEAR_10000_MS ? isoTime(ms) : new Date(ms).toISOString();
   BOUND_TEXTS.set(ms, text);
   return text;
 }
 
 export function itemOf({ startMs, endMs, results, isOpen, isPartial }: InspectedWindow): InspectedItem {
   const kind = `${isOpen ? 'open' : 'closed'} window${isPartial ? ', partial' : ''}`;
-  return { kind, start: boundText(startMs), end: boundText(endMs), value: results };
+  return { kind, start: boundText(startMs), end: boundText(endMs), value: LazyResults.read(results) };
 }
 
 export interface ResultForm {
@@ -43,7 +46,8 @@ export function spanOfId(id: string): Record<'startMs' | 'endMs' | 'version', nu
 
 /** Without the field `final`. */
 export function dataOf({ key, startMs, endMs, revision, results }: WindowResult): Record<string, unknown> {
-  return { key, start: boundText(startMs), end: boundText(endMs), ...results, ...(revision > 0 && { revision }) };
+  const fields = LazyResults.read(results);
+  return { key, start: boundText(startMs), end: boundText(endMs), ...fields, ...(revision > 0 && { revision }) };
 }
 
 /** @param timeMs  for an early result, that of its event */

@@ -45,7 +45,13 @@ export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, 
     return listed.reduce(add, rules.begin([pieces.newSet()], listed[0] as Value));
   };
   return {
-    add: (before, value, _timeMs, pieces) => addAll(before, [value as Value], pieces),
+    add(before, given, _timeMs, pieces) {
+      const value = given as Value;
+      if (isSpilled(before)) return compacted(rules.add(before, value, pieces), pieces);
+      const listed = listOf(before);
+      if (rules.isUnique && listed.includes(value)) return before;
+      return listed.length < LISTED_MAX ? { listed: [...listed, value] } : addAll(before, [value], pieces);
+    },
     merge(a, b, pieces) {
       if (!isSpilled(b)) return addAll(a, listOf(b), pieces);
       if (!isSpilled(a)) return addAll(b, listOf(a), pieces);

@@ -29,6 +29,8 @@ export interface Arrival {
 export interface Reversible {
   /** Another aggregate with the same `change`. Stored shares name that one, so whatever knows it can take the value back. */
   readonly storedAs?: 'min';
+  /** Its result needs only its state, and is a number or null. */
+  readonly isNumeric?: true;
   /** What to store of that which a window would aggregate. It is never null. @throws for a value that does not fit */
   partOf(value: unknown, name: string, arrival: Arrival): unknown;
   change(state: unknown, part: unknown, sign: Sign, bag: Bag): unknown;
@@ -46,12 +48,14 @@ const PAST_NUMBERS = 'g';
 const [TALLY, PLACE] = ['t', 'p'];
 
 const COUNT: Reversible = {
+  isNumeric: true,
   partOf: () => 1,
   change: (state, _, sign) => Number(state) + sign,
   result: (state) => state ?? 0,
 };
 
 const DISTINCT: Reversible = {
+  isNumeric: true,
   partOf: (piece) => piece,
   change: (state, piece, sign, bag) => Number(state) + counted(bag, piece as string, sign),
   result: (state) => state ?? 0,
@@ -91,6 +95,7 @@ export const REVERSIBLE = {
 
 function summing(result: (tally: Tally) => unknown): Reversible {
   return {
+    isNumeric: true,
     partOf: (number, name) => summable(number as number, `${name}.of`),
     change: (state, number, sign) => tallied((state ?? NO_NUMBERS) as Tally, number as number, sign),
     result: (state) => result((state ?? NO_NUMBERS) as Tally),

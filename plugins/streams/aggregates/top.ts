@@ -58,12 +58,15 @@ export function topOfWindow(max: number): Aggregate {
     begin: (sets) => ({ sets, count: 0, leaders: [] }),
     add(state, [text, weight], pieces) {
       const { sets, count } = state;
-      const [piece, leaders] = [pieceOf(text), leadersOf(state, max, pieces)];
-      const shares = sets.map((set) => pieces.get(set, piece));
-      const isNew = shares.every((share) => share === undefined);
-      shares[0] = Number(shares[0] ?? 0) + weight;
-      pieces.put(sets[0], piece, shares[0]);
-      return { sets, count: count + Number(isNew), leaders: raised(leaders, [text, sumOf(shares)], max) };
+      const piece = pieceOf(text);
+      const leaders = leadersOf(state, max, pieces);
+      const before = pieces.get(sets[0], piece);
+      // Only sessions that have merged lately have several sets.
+      const isNew = before === undefined && (sets.length === 1 || !isIn(sets, piece, pieces));
+      const share = Number(before ?? 0) + weight;
+      pieces.put(sets[0], piece, share);
+      const total: Weighted = sets.length === 1 ? [text, share] : totalOf(sets, piece, pieces);
+      return { sets, count: count + Number(isNew), leaders: raised(leaders, total, max) };
     },
     // It reads the smaller session, so a value is read again only when its session has doubled.
     merge(larger, smaller, pieces) {
@@ -97,13 +100,23 @@ function leadersOf({ sets, count, leaders }: Ranking, max: number, pieces: Piece
 function raised(leaders: readonly Weighted[], one: Weighted, max: number): readonly Weighted[] {
   const last = leaders[max - 1];
   if (last !== undefined && byRank(last, one) < 0) return leaders;
-  const others = leaders.filter(([text]) => text !== one[0]);
-  const at = others.findLastIndex((other) => byRank(other, one) < 0) + 1;
-  return others.toSpliced(at, 0, one).slice(0, max);
+  const next: Weighted[] = [];
+  let isPlaced = false;
+  for (const other of leaders) {
+    if (other[0] === one[0]) continue;
+    if (!isPlaced && byRank(other, one) >= 0) {
+      next.push(one);
+      isPlaced = true;
+    }
+    next.push(other);
+  }
+  if (!isPlaced) next.push(one);
+  return next.length > max ? next.slice(0, max) : next;
 }
 
-function byRank([text, total]: Weighted, [otherText, otherTotal]: Weighted): number {
-  return otherTotal - total || Number(text > otherText) - Number(text < otherText);
+/** By index, because a pattern would iterate. */
+function byRank(one: Weighted, other: Weighted): number {
+  return other[1] - one[1] || Number(one[0] > other[0]) - Number(one[0] < other[0]);
 }
 
 /** As JSON, it has no separator. */

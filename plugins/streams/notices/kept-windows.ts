@@ -35,7 +35,10 @@ export function partialLabelIn({ cause, id }: Item): string | undefined {
 }
 
 /** Null if no early hopping window comes before the step. A filter may choose a fuller window, so only the values can tell. */
-export function watchEarlyHops({ parents, context }: StepSetup): ((item: Item) => void) | null {
+export function watchEarlyHops({
+  parents,
+  context,
+}: StepSetup): ((result: Pick<Item, 'rankMs' | 'timeMs'>) => void) | null {
   const hop = earlyHopIn(parents);
   if (hop === null) return null;
   const sightings = new Sightings('early-hopping', context);

@@ -8,7 +8,7 @@
  * `e <number><group>`, and the step takes that back at its next value or tick.
  */
 
-import { fields, type StateStore, type StepContext, timeKey } from 'threadkeeper/plugin';
+import { fields, type StateStore, timeKey } from 'threadkeeper/plugin';
 import { DUE_MAX, firstKeyIn, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { DELETION_MS, wins } from '../../../core/events/state/kept-values.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
@@ -91,7 +91,7 @@ class GroupedTable implements Step {
   readonly tidies = true;
   readonly #groupOf: UserFunction;
   readonly #groups: Groups;
-  readonly #context: StepContext;
+  readonly #setup: StepSetup;
   readonly #discarded: string | null;
   readonly #rowsAheadMs: number | null;
   readonly #refusalOf: BytesGuard;
@@ -103,7 +103,7 @@ class GroupedTable implements Step {
     const { context, discarded } = setup;
     this.#groupOf = groupOf;
     this.#groups = groups;
-    this.#context = context;
+    this.#setup = setup;
     this.#discarded = discarded;
     this.#rowsAheadMs = setup.rowsAheadMs ?? null;
     this.#refusalOf = bytesGuard(setup);
@@ -190,7 +190,7 @@ class GroupedTable implements Step {
     if (groups.size === 0) return NOTHING;
     const version = String(nextNumber(state));
     return Array.from(groups, (key) =>
-      this.#groups.resultOf(state, { type: TYPE, key, timeMs: times.of(key), version }, this.#context),
+      this.#groups.resultOf(state, { type: TYPE, key, timeMs: times.of(key), version }, this.#setup),
     );
   }
 }

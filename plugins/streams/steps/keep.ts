@@ -11,10 +11,11 @@ import {
   mayBeTooLarge,
   NO_RANK,
 } from '../../../core/events/state/kept-values.ts';
-import { type Item, ownItem, withValue } from '../item.ts';
+import { type Item, ownItem, withOwnValue, withValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
 import { partialLabelIn, watchEarlyHops } from '../notices/kept-windows.ts';
 import {
+  type LazyResult,
   leaving,
   NAME_OPTION,
   type Output,
@@ -27,7 +28,7 @@ import {
   withoutKey,
 } from '../step.ts';
 import { storable } from '../stored.ts';
-import { History, keyOfHistoryEntry } from './history.ts';
+import { History, keyOfHistoryEntry, spanOf } from './history.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
 import { objectIn } from './rules.ts';
 import { bytesGuard } from './undecoded.ts';
@@ -87,7 +88,16 @@ function keepStep(table: string, times: KeyTable | null, history: History | null
     watchHops?.(item);
     times?.put(scope.state, item.key, null, item.timeMs);
     const own = item.lent === undefined ? withValue(item, storable(item.value, 'the value')) : item;
-    return kept(own, history?.add(item, scope));
+    return kept(own, history?.add(item.key, spanOf(item), scope));
+  };
+  // An output needs an event, and nothing reads that of a kept value.
+  const { cause: unread } = ownItem(context, 'kept', { value: null, key: '', timeMs: 0, id: name });
+  const applyLazy = (result: LazyResult, scope: StepScope): readonly Output[] => {
+    const { key, timeMs, window } = result;
+    watchHops?.(result);
+    times?.put(scope.state, key, null, timeMs);
+    const change = window === null ? undefined : history?.addEarly(key, window, scope);
+    return leaving({ event: unread, topic: null, kept: new KeptResult(table, result, place, change) });
   };
   const ofTimes = times?.members('time of the kept value');
   return {
@@ -99,6 +109,7 @@ function keepStep(table: string, times: KeyTable | null, history: History | null
       },
     }),
     apply,
+    applyLazy,
     release: ({ item }, scope) => apply(item, scope),
     takeDue: (scope) => [
       ...(times?.expire(scope) ?? []).flatMap(({ key, atMs }) => expiry(key, atMs, EXPIRY_RANK)),
@@ -136,10 +147,49 @@ class KeptItem implements KeptValue {
     return partialLabelIn(this.#item);
   }
 
-  /** The steps have counted the event, so its result must not expire. */
   toEvent(): CloudEvent {
     const item = this.#item.lent === undefined ? this.#item : { ...this.#item, value: copyOf(this.value) };
-    const { expiresat: _, ...lasting } = letterOf({ type: 'result', item }, this.#place);
-    return lasting as CloudEvent;
+    return lastingLetterOf(item, this.#place);
   }
+}
+
+/** The batch reads its value only if no later one has replaced it. */
+class KeptResult implements KeptValue {
+  readonly table: string;
+  readonly key: string;
+  readonly charsMax: number;
+  readonly rankMs: number;
+  readonly history: HistoryChange | undefined;
+  readonly #result: LazyResult;
+  readonly #place: string;
+  #item: Item | undefined;
+
+  constructor(table: string, result: LazyResult, place: string, history: HistoryChange | undefined) {
+    this.table = table;
+    this.key = result.key;
+    this.charsMax = result.charsMax;
+    this.rankMs = result.rankMs;
+    this.history = history;
+    this.#result = result;
+    this.#place = place;
+  }
+
+  get value(): unknown {
+    return this.#built().value;
+  }
+
+  toEvent(): CloudEvent {
+    return lastingLetterOf(withOwnValue(this.#built()), this.#place);
+  }
+
+  #built(): Item {
+    this.#item ??= this.#result.build().item;
+    return this.#item;
+  }
+}
+
+/** The steps have counted the event, so its result must not expire. */
+function lastingLetterOf(item: Item, place: string): CloudEvent {
+  const { expiresat: _, ...lasting } = letterOf({ type: 'result', item }, place);
+  return lasting as CloudEvent;
 }
