@@ -17,7 +17,7 @@ import {
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
 import { combineStreams, type Stream } from '../app/services/health/stream-flows.ts';
 import { currentStatus, foldKeepers, UNKNOWN_WORK } from '../compat/app/status.ts';
-import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
+import { settlesWithin } from '../kit/race-abort.ts';
 import type { MemoryStatus, PipelineStatus } from '../pipelines/base/pipeline-status.ts';
 import { type AskFlags, ask, asking, printAnswer } from './base/asking.ts';
 import { ExitCode } from './base/exit-code.ts';

@@ -16,7 +16,7 @@ import { type Runtime, start } from '../app/index.ts';
 import { clientZnodes } from '../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { commitOnce } from '../events/shared/znodes.ts';
-import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
+import { LATE, within } from '../kit/race-abort.ts';
 import { retry } from '../kit/retry.ts';
 import { checkOptions } from '../pipelines/base/plugins/check-options.ts';
 import { completePropagator } from '../pipelines/base/plugins/complete-propagator.ts';
@@ -330,8 +330,9 @@ async function publishPatiently(topic: Propagator, events: readonly CloudEvent[]
 }
 
 async function inTime<Result>(work: Promise<Result>, otherwise: string): Promise<Result> {
-  assert.ok(await settlesWithin(work, PATIENCE_MS), `${otherwise} after ${PATIENCE_MS} ms`);
-  return await work;
+  const outcome = await within(PATIENCE_MS, work);
+  assert.ok(outcome !== LATE, `${otherwise} after ${PATIENCE_MS} ms`);
+  return outcome;
 }
 
 /** Checks that a reopened topic redelivers exactly these deliveries. */

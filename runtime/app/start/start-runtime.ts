@@ -4,7 +4,6 @@
  */
 
 import { resolve } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import type { ProcessAddress } from '../../ensemble/admin/admin-sockets.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
@@ -12,6 +11,7 @@ import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
+import { idleTimer, within } from '../../kit/race-abort.ts';
 import type { Config, RunningConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { openControlSocket } from '../api/sockets/control-socket.ts';
 import type { Connect } from '../assembly/parts/ensemble-part.ts';
@@ -319,8 +319,7 @@ async function startPage(ensemble: EnsembleConfig, log: Log): Promise<StartedPag
       address,
       close,
       serve(opened) {
-        const patience = pause(PATIENCE_MS, undefined, { ref: false });
-        resolve(Promise.race([opened.begun.catch(() => undefined), patience]).then(() => opened.runtime));
+        resolve(within(PATIENCE_MS, Promise.allSettled([opened.begun]), idleTimer).then(() => opened.runtime));
         return opened;
       },
     };

@@ -13,6 +13,7 @@ import { configOfApp, type ReadApp, readFromWorker } from '../../app/start/defin
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import { importAll, importDefault } from '../../kit/default-export.ts';
 import { awaitingModule, type GetZnode, phases } from '../../kit/plugin-phases.ts';
+import { LATE, within } from '../../kit/race-abort.ts';
 import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
 import { UsageError } from '../base/asking.ts';
 import { configuredProcess } from '../base/configured-server.ts';
@@ -64,20 +65,14 @@ function inspectApps(process: ProcessName | undefined): readonly AppOptions[] {
 }
 
 async function exportedWorkflows(file: string): Promise<readonly RunPlugin[]> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    const text = `its top level has not ended within ${IMPORT_TIMEOUT_MS / 1000} s. ${ONLY_GET}`;
-    timer = setTimeout(() => reject(new Error(text)), IMPORT_TIMEOUT_MS);
-  });
   try {
-    const all = await Promise.race([importAll(pathToFileURL(file).href), timeout]);
+    const all = await within(IMPORT_TIMEOUT_MS, importAll(pathToFileURL(file).href));
+    if (all === LATE) throw new Error(`its top level has not ended within ${IMPORT_TIMEOUT_MS / 1000} s. ${ONLY_GET}`);
     // CommonJS has its exports in `default`.
     return [...Object.values(all), ...Object.values(propertiesOf(all.default))].flat().filter(isWorkflow);
   } catch (cause) {
     if (propertiesOf(cause).code === 'NOT_RUNNING') throw cause;
     throw new UsageError(`cannot import ${file}: ${messageOf(cause)}`);
-  } finally {
-    clearTimeout(timer);
   }
 }
 

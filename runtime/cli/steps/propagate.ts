@@ -11,6 +11,7 @@ import type { EventLogAccess, Propagator, Subscription } from '../../../core/hoo
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import { planOwners } from '../../../core/kit/placement/partition-owners.ts';
+import { untilAborted } from '../../kit/race-abort.ts';
 import { anySignal } from '../../kit/shared-abort.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { readCompletedEvents } from '../base/input-events.ts';
@@ -87,7 +88,10 @@ async function deliver(
     await step.publish(events, signal);
     const deliveries: Delivery[] = [];
     while (deliveries.length < events.length) {
-      const pulled = await unlessLate(subscription.pull(events.length - deliveries.length), late.signal);
+      const pulled = await Promise.race([
+        subscription.pull(events.length - deliveries.length),
+        untilAborted(late.signal).then(() => null),
+      ]);
       if (pulled === null) throw new Error(`${deliveries.length} of ${events.length} events were delivered`);
       deliveries.push(...pulled);
       await subscription.settle(pulled);
@@ -98,17 +102,6 @@ async function deliver(
   } finally {
     inTime.abort();
   }
-}
-
-/** Null if the signal aborts first. */
-async function unlessLate<Value>(work: Promise<Value>, late: AbortSignal): Promise<Value | null> {
-  return await Promise.race([
-    work,
-    new Promise<null>((resolve) => {
-      if (late.aborted) resolve(null);
-      late.addEventListener('abort', () => resolve(null), { once: true });
-    }),
-  ]);
 }
 
 /**

@@ -5,6 +5,7 @@
 
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { hasCode } from '../../../core/kit/errors.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
 import { retry } from '../../kit/retry.ts';
 import type { Seams } from './seams.ts';
 import { commitOnce, parentsOf, type Znodes, type ZnodeValue } from './znodes.ts';
@@ -117,18 +118,7 @@ export class EventZnodes {
 
   /** An ensemble without disk space may hold an answer back for as long as that lasts: closing does not wait for it. */
   async #unlessAborted<Result>(answer: Promise<Result>): Promise<Result> {
-    const signal = this.#signal;
-    if (signal.aborted) return await answer;
-    let onAbort = (): void => {};
-    const aborted = new Promise<never>((_, reject) => {
-      onAbort = () => reject(signal.reason);
-      signal.addEventListener('abort', onAbort, { once: true });
-    });
-    try {
-      return await Promise.race([answer, aborted]);
-    } finally {
-      signal.removeEventListener('abort', onAbort);
-    }
+    return await (this.#signal.aborted ? answer : raceAbort(answer, this.#signal));
   }
 }
 

@@ -15,6 +15,7 @@ import type { AdminRequests } from '../../../ensemble/admin/admin-requests.ts';
 import type { UiSettings } from '../../../ensemble/replica/ensemble-config.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { until } from '../../../kit/race-abort.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { UnreadResponses } from '../../../kit/unread-responses.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
@@ -105,7 +106,7 @@ export class ApiServer {
     const isCall = ({ headersSent, writableEnded, req }: http.ServerResponse): boolean =>
       !headersSent || writableEnded || isBatchRoute(req.url?.slice(API.length) ?? '');
     const endMs = monotonicMs() + LAST_CALLS_MS;
-    while ((this.#waiting.size > 0 || [...this.#open].some(isCall)) && monotonicMs() < endMs) await pause(1);
+    await until(() => this.#waiting.size === 0 && ![...this.#open].some(isCall), { everyMs: 1, endMs });
     server.closeAllConnections();
     await closed;
   }

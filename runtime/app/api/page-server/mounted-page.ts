@@ -4,10 +4,10 @@
  */
 
 // It lists the page's files, which a deploy may have removed by the first visit.
+import { settlesWithin } from '../../../kit/race-abort.ts';
 import './page-files.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
-import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
 import { type HttpLink, RuntimeConnectionError } from '../../calls/link/http-link.ts';
 import type { AppPageOptions } from '../../calls/operations/page-options.ts';
 import { type Refusal, refusalOfOtherSites } from '../http/admission.ts';

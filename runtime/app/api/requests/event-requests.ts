@@ -1,6 +1,5 @@
 /** The requests of `threadkeeper events` about topics and consumer groups. */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { type EventQuery, matchesQuery, QUERY_FIELDS } from '../../../../core/events/envelope/event-query.ts';
 import { recordToWrite } from '../../../../core/events/envelope/passed-record.ts';
 import { shownRecord } from '../../../../core/events/envelope/shown-record.ts';
@@ -31,6 +30,7 @@ import type { EventLog } from '../../../events/topics/event-log.ts';
 import { offsetAtPlace, type StartPosition } from '../../../events/topics/groups/place.ts';
 import type { TopicLog } from '../../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import { idleTimer, LATE, within } from '../../../kit/race-abort.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { TopicStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
@@ -337,8 +337,8 @@ async function countsOf(host: Runtime, names: readonly string[]): Promise<Readon
     for (const { name, partitions } of smallFirst) counts.set(name, await countTopic(partitions, budget));
     return counts;
   };
-  const late = pause(COUNT_WITHIN_MS, null, { ref: false });
-  return (await Promise.race([countAll({ bytes: COUNT_BYTES }), late])) ?? (await countAll({ bytes: 0 }));
+  const counts = await within(COUNT_WITHIN_MS, countAll({ bytes: COUNT_BYTES }), idleTimer);
+  return counts === LATE ? await countAll({ bytes: 0 }) : counts;
 }
 
 async function groupsOf(host: Runtime, topic: string): Promise<readonly GroupSummary[]> {

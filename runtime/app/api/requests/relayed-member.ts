@@ -12,7 +12,8 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { recordsJsonOf } from '../../../../core/events/envelope/record-json.ts';
 import { PULL_MAX, STOP_TIMEOUT_MS } from '../../../events/topics/consume/consumer-options.ts';
 import type { DeliverySource, HoldUp } from '../../../events/topics/consume/delivery-source.ts';
-import { type OpenConsumer, settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
+import type { OpenConsumer } from '../../../events/topics/consume/open-consumers.ts';
+import { settlesWithin } from '../../../kit/race-abort.ts';
 import type { DeliveriesPiece } from '../../calls/link/messages.ts';
 
 /** We count silence in ticks of a timer, so that a freeze of this process does not count against the reader. */

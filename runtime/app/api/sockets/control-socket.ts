@@ -1,9 +1,9 @@
 /** Opens the socket through which commands reach a runtime, whether `threadkeeper start` or a program has started it. */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { openAdminServer } from '../../../ensemble/admin/admin-server.ts';
 import type { ProcessAddress } from '../../../ensemble/admin/admin-sockets.ts';
 import { describeError, type Log } from '../../../kit/logger.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 
 /** How long `status` waits for the pipelines to start, so that it can include them. */
@@ -32,8 +32,7 @@ export async function openControlSocket(address: ProcessAddress, log: Log): Prom
       const { joinRequests } = await import('./owner-socket.ts');
       const { runtime, begun } = await opened;
       // `status` also answers while the pipelines wait for space on a full disk.
-      const patience = request in REPLICA_REQUESTS ? [pause(STARTING_MS, null, { ref: false })] : [];
-      await Promise.race([begun, ...patience]);
+      await (request in REPLICA_REQUESTS ? within(STARTING_MS, begun, idleTimer) : begun);
       return { requests: adminRequests(joinRequests(log)), host: runtime };
     });
     return { serve, close };

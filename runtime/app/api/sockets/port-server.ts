@@ -3,11 +3,11 @@
  * processes. calls/link/port-frames.ts has the protocol.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import type { AdminAnswer } from '../../../ensemble/admin/admin-requests.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
+import { until } from '../../../kit/race-abort.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { type CallPort, FRAME, type Frame, PortFrames } from '../../calls/link/port-frames.ts';
 import { describeProblem, statusOf } from '../http/api-calls.ts';
@@ -45,10 +45,10 @@ export class PortServer {
     const { link } = this.#frames;
     const endMs = monotonicMs() + LAST_CALLS_MS;
     this.#isClosing = true;
-    while (this.#open.size > this.#streams.size && monotonicMs() < endMs) await pause(1);
+    await until(() => this.#open.size <= this.#streams.size, { everyMs: 1, endMs });
     // Closing this end would drop the responses that the caller has no room for yet.
     this.#frames.send(FRAME.end);
-    while (link.isUp && monotonicMs() < endMs) await pause(1);
+    await until(() => !link.isUp, { everyMs: 1, endMs });
     link.close();
   }
 

@@ -5,9 +5,9 @@
  * replies.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { OpenConsumers } from '../../../events/topics/consume/open-consumers.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { LazyCoordinator } from '../../calls/coordination/coordinated-operations.ts';
@@ -147,8 +147,8 @@ export class RuntimeParts {
     return (await (mode === 'drain' ? this.pipelines.running?.drain() : stopping)) ?? true;
   }
 
-  #startsInTime(): Promise<boolean> {
-    return Promise.race([this.#started, pause(START_GRACE_MS, false, { ref: false })]);
+  async #startsInTime(): Promise<boolean> {
+    return (await within(START_GRACE_MS, this.#started, idleTimer)) === true;
   }
 }
 

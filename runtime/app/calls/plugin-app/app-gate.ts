@@ -2,9 +2,9 @@
 
 import { withSafeSubscribers } from '../../../events/shared/safe-subscribers.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
 import { endAt } from '../../../kit/end-at.ts';
 import { isAwaitedByHook } from '../../../kit/plugin-phases.ts';
+import { settlesWithin } from '../../../kit/race-abort.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { AppPhase } from '../../../pipelines/base/plugins/plugin-apps.ts';

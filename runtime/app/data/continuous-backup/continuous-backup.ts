@@ -18,7 +18,7 @@ import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
 import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
-import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
+import { idleTimer, raceAbort, untilAborted, within } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import { startThread } from '../../../kit/thread-entry.ts';
 import { wholeProcess } from '../../../kit/whole-process.ts';
@@ -179,7 +179,7 @@ export class ContinuousBackup {
       this.#outcome = 'incomplete';
     this.#closed.abort();
     this.#waiting.close();
-    const ended = Promise.race([this.#thread?.worker.terminate(), pause(END_MS_MAX, null, { ref: false })]);
+    const ended = within(END_MS_MAX, this.#thread?.worker.terminate(), idleTimer);
     await Promise.all([ended, this.#sending]);
   }
 

@@ -3,11 +3,11 @@
  * cannot refuse them, because a topic of the event log needs no pipeline.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { type Mismatch, textOfMismatch, unreadTopic } from '../../../../core/events/plan/mismatches.ts';
 import { FORGOTTEN_PATH, forgottenIn, type TopicEnds } from '../../../../core/events/task-requests/forgotten.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 
 /** The status must respond without a quorum too. It then has the last findings. */
 const CHECK_WAIT_MS = 2000;
@@ -59,7 +59,7 @@ export class UnreadTopics {
   async refresh(): Promise<void> {
     if (this.#watched.size === 0) return;
     this.#queueCheck();
-    await Promise.race([this.#last, pause(CHECK_WAIT_MS, undefined, { ref: false })]);
+    await within(CHECK_WAIT_MS, this.#last, idleTimer);
   }
 
   findings(): readonly Mismatch[] {

@@ -5,7 +5,6 @@
  * topics.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { isOldAddress } from '../../../../core/events/plan/former-topics.ts';
 import { type Mismatch, strayEvents, textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
 import { hasWork, type OpenWork, waitingFor } from '../../../../core/events/plan/open-work.ts';
@@ -14,6 +13,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import { type AbsentPipeline, findAbsent, livePipelines, stoppedBeside } from './absent-pipelines.ts';
 import type { AwaitedTopics } from './awaited-topics.ts';
 import type { StoredTopics } from './stored-topics.ts';
@@ -78,7 +78,7 @@ export class WaitingWork {
     // Another process may have added a pipeline to the app.
     if (!this.#isWatching && this.#options.ownPool() === undefined) return;
     this.look();
-    await Promise.race([this.#looks.settled(), pause(STATUS_WAIT_MS, null, { ref: false })]);
+    await within(STATUS_WAIT_MS, this.#looks.settled(), idleTimer);
   }
 
   findings(): readonly Mismatch[] {

@@ -11,6 +11,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { ReadBudget } from '../../../events/topics/event-count.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 import { FlowHistory, SAMPLE_MS } from './flow-history.ts';
 import type { PipelinesHost } from './pipelines-host.ts';
@@ -90,7 +91,7 @@ export class FlowSampler {
       lags.set(name, Math.max(0, lag.offsets - lag.gaps));
       gaps.set(name, lag.gaps);
     });
-    await Promise.race([Promise.all(asked), pause(LAG_WITHIN_MS, undefined, { ref: false })]);
+    await within(LAG_WITHIN_MS, Promise.all(asked), idleTimer);
     this.#gaps = gaps;
     return lags;
   }

@@ -3,7 +3,7 @@
 import type { PeerId } from '../../../../core/kit/ids.ts';
 import type { Supervisor } from '../../../ensemble/replica/supervisor.ts';
 import type { ReplicaStatus } from '../../../ensemble/replica/thread-messages.ts';
-import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
+import { settlesWithin } from '../../../kit/race-abort.ts';
 
 interface Inspection {
   readonly replicas: readonly ReplicaStatus[];

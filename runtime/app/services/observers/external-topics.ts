@@ -1,6 +1,5 @@
 /** `runtime.events` and `runtime.consumer` for topics at an external broker. */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Subscriber } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
@@ -9,6 +8,7 @@ import type { ExternalTopic } from '../../../../core/hooks/steps.ts';
 import type { ConsumerOptions } from '../../../events/topics/consume/consumer-options.ts';
 import type { DeliverySource } from '../../../events/topics/consume/delivery-source.ts';
 import { MemberSource } from '../../../events/topics/consume/member-source.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import type { EventsAndGaps } from './typed-events.ts';
 
@@ -62,7 +62,7 @@ export class ExternalTopics {
       lag: () => member.knownLag(),
       onLeaving: (finish) => member.handovers?.onLeaving(finish),
       async close() {
-        await Promise.race([source.committed(), pause(COMMIT_WITHIN_MS, null, { ref: false })]);
+        await within(COMMIT_WITHIN_MS, source.committed(), idleTimer);
         await member.close();
       },
     });

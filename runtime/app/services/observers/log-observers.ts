@@ -3,7 +3,6 @@
  * duplicates, or if Kafka clients write to it.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
@@ -11,6 +10,7 @@ import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import type { TopicLog } from '../../../events/topics/topic-log.ts';
 import { MergingReaders, positionAt, type ReaderOutput } from '../../../kit/merging-readers.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import type { Observable } from '../../../kit/rxjs.ts';
 import type { EventsAndGaps } from './typed-events.ts';
 
@@ -92,8 +92,7 @@ export class LogObservers {
 
   /** Call it after the pipelines have closed, and before the event log does. */
   async finish(): Promise<void> {
-    if (this.#reading.size > 0)
-      await Promise.race([Promise.all(this.#reading), pause(FINISH_WITHIN_MS, null, { ref: false })]);
+    if (this.#reading.size > 0) await within(FINISH_WITHIN_MS, Promise.all(this.#reading), idleTimer);
   }
 }
 

@@ -3,7 +3,6 @@
  * calls. When the session ends, other processes take over its generators.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { isOutcome } from '../../../../core/kit/errors.ts';
 import { formatSessionId, type SessionId } from '../../../../core/kit/ids.ts';
 import { baseName } from '../../../../core/kit/path.ts';
@@ -14,6 +13,7 @@ import { ChildrenCache } from '../../../client/recipes/children-cache.ts';
 import { removeZnode } from '../../../client/recipes/pending-work.ts';
 import { persist } from '../../../client/recipes/persist.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import type { Lifecycle } from '../../../pipelines/running/lifecycle/lifecycle.ts';
 import {
@@ -133,7 +133,7 @@ export class Membership {
 
   /** Idempotent. A generator may be waiting for a full topic or for the ensemble. It gives up when the session ends. */
   async stopGenerators(): Promise<void> {
-    this.#stopping ??= Promise.race([this.#elections?.close(), pause(LEAVE_WITHIN_MS, null, { ref: false })]);
+    this.#stopping ??= within(LEAVE_WITHIN_MS, this.#elections?.close(), idleTimer);
     await this.#stopping;
   }
 

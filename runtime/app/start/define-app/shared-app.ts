@@ -25,6 +25,7 @@ import { monotonicMs } from '../../../kit/clock.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
 import { isProduction } from '../../../kit/production.ts';
+import { within } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { linkToOwner, RuntimeConnectionError } from '../../calls/link/http-link.ts';
@@ -409,7 +410,7 @@ export class SharedApp implements AppHost {
       );
     const isWaiting = !isEdited && isBusy(joined);
     const taking = this.#take(membership, next, isEdited ? 'interrupt' : 'wait').catch(fail);
-    await (isWaiting ? Promise.race([taking, pause(IDLE_WAIT_MS)]) : taking);
+    await (isWaiting ? within(IDLE_WAIT_MS, taking) : taking);
   }
 
   async #take(membership: Membership, next: LoadedApp, ifBusy: 'interrupt' | 'wait'): Promise<void> {

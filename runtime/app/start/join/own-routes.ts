@@ -3,11 +3,11 @@
  * subscriptions, consumers, sessions, and calls during a stop. Its other calls take own-transport.ts.
  */
 
-import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type AdminAnswer, AdminRequests } from '../../../ensemble/admin/admin-requests.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
-import { raceAbort } from '../../../kit/race-abort.ts';
+import { raceAbort, until } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import { LAST_CALLS_MS, parseParams } from '../../api/http/api-server.ts';
 import { OPERATION_REQUESTS } from '../../api/requests/operation-requests.ts';
@@ -68,7 +68,7 @@ export class OwnRoutes implements DirectCalls {
   async close(): Promise<void> {
     this.isOpen = false;
     const endMs = monotonicMs() + LAST_CALLS_MS;
-    while (this.#pending > 0 && monotonicMs() < endMs) await pause(1);
+    await until(() => this.#pending === 0, { everyMs: 1, endMs });
     this.#closed.abort(new RuntimeConnectionError('CONNECTION_LOST', 'the runtime stopped during the call'));
   }
 

@@ -6,7 +6,7 @@
  * Each call lasts at least until the next turn of the event loop, so that a caller that polls cannot block it.
  */
 
-import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { withRecordJson } from '../../../../core/events/envelope/record-json.ts';
 import { withTextData } from '../../../../core/events/envelope/text-data.ts';
@@ -18,7 +18,7 @@ import { TransientSet } from '../../../../core/kit/transient-map.ts';
 import { readParams } from '../../../ensemble/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
-import { raceAbort } from '../../../kit/race-abort.ts';
+import { raceAbort, until } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import { LAST_CALLS_MS, parseParams } from '../../api/http/api-server.ts';
 import { REQUEST_PARAMS } from '../../api/requests/remote-requests.ts';
@@ -113,7 +113,7 @@ export class OwnTransport implements Transport {
   /** The runtime calls it once its pipelines have stopped. */
   async close(): Promise<void> {
     const endMs = monotonicMs() + LAST_CALLS_MS;
-    while (this.#open.size > 0 && monotonicMs() < endMs) await pause(1);
+    await until(() => this.#open.size === 0, { everyMs: 1, endMs });
     this.#cutOff('the runtime stopped during the call');
   }
 

@@ -2,10 +2,10 @@
 
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
 import { ControlDownError, type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { guardOutput } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
+import { settlesWithin } from '../../../kit/race-abort.ts';
 import { startThread } from '../../../kit/thread-entry.ts';
 import { wholeProcess } from '../../../kit/whole-process.ts';
 import type { PortClient } from '../../calls/link/port-client.ts';

@@ -3,6 +3,7 @@
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { LATE, within } from '../../../kit/race-abort.ts';
 import { TopicInUseError } from '../../topics/admin/topic-deletion.ts';
 
 export interface Refusal {
@@ -38,17 +39,9 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** @throws KafkaError REQUEST_TIMED_OUT after the time that a client wants to wait; the work continues */
 export async function withinTime<Value>(ms: number, work: Promise<Value>): Promise<Value> {
-  let timer: NodeJS.Timeout | undefined;
-  const expired = new Promise<never>((_, reject) => {
-    const text = `the request took longer than ${ms} ms; it continues`;
-    const fail = (): void => reject(new KafkaError(KafkaErrorCode.requestTimedOut, text));
-    timer = setTimeout(fail, Math.min(Math.max(ms, 1), TIMER_MS_MAX));
-  });
-  try {
-    return await Promise.race([work, expired]);
-  } finally {
-    clearTimeout(timer);
-  }
+  const outcome = await within(Math.min(Math.max(ms, 1), TIMER_MS_MAX), work);
+  if (outcome !== LATE) return outcome;
+  throw new KafkaError(KafkaErrorCode.requestTimedOut, `the request took longer than ${ms} ms; it continues`);
 }
 
 /** @throws KafkaError INVALID_TOPIC_EXCEPTION */

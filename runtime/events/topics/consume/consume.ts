@@ -18,7 +18,7 @@ import { EventDataError, type TopicRef, topicName } from '../../../../core/hooks
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { announceCall } from '../../../kit/call-starts.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
-import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
+import { raceAbort, settlesWithin, untilAborted } from '../../../kit/race-abort.ts';
 import { isObservable, Observable } from '../../../kit/rxjs.ts';
 import { Attempt, type Caller, type Ending } from '../../shared/attempt.ts';
 import type { StartTimer } from '../../shared/seams.ts';
@@ -37,7 +37,7 @@ import {
 } from './consumer-options.ts';
 import { type ConsumerCall, ConsumerReports } from './consumer-reports.ts';
 import type { DeliverySource, HoldUp } from './delivery-source.ts';
-import { type OpenConsumer, type OpenConsumers, settlesWithin } from './open-consumers.ts';
+import type { OpenConsumer, OpenConsumers } from './open-consumers.ts';
 import { describeEvents, holdUpBy } from './stuck-groups.ts';
 import { readDelivery, reportInvalid } from './typed-deliveries.ts';
 

@@ -2,11 +2,10 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { BrokerMember } from '../../../../core/hooks/steps.ts';
-import { untilAborted } from '../../../kit/race-abort.ts';
+import { settlesWithin, untilAborted } from '../../../kit/race-abort.ts';
 import type { EventLog } from '../event-log.ts';
 import { type ConsumerOptions, STOP_TIMEOUT_MS } from './consumer-options.ts';
 import type { DeliverySource, HoldUp } from './delivery-source.ts';
-import { settlesWithin } from './open-consumers.ts';
 import type { MemberNotes } from './stuck-groups.ts';
 
 /** Gives pulled events the data that their schema decodes. */

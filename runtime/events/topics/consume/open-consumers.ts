@@ -61,14 +61,3 @@ export class OpenConsumers {
     return (await Promise.all(chosen.map((consumer) => consumer.finish()))).every(Boolean);
   }
 }
-
-/** @returns whether the promise has settled within that time */
-export function settlesWithin(promise: Promise<unknown>, ms: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms, false);
-    void Promise.allSettled([promise]).then(() => {
-      clearTimeout(timer);
-      resolve(true);
-    });
-  });
-}

@@ -20,6 +20,7 @@ import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { asError } from '../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { type StartTimer, systemTimer } from '../../../events/shared/seams.ts';
+import { LATE, within } from '../../../kit/race-abort.ts';
 import { callAt, type WatchedCalls } from './call-watch.ts';
 import type { CallWatcher, HandlerRunner, RunnerLimits, RunnerLoad, RunSource } from './handler-runner.ts';
 import { KeyThreads } from './key-threads.ts';
@@ -316,18 +317,12 @@ export class SlotRunner implements HandlerRunner {
   async #closeHandler({ thread, sent }: Worker): Promise<void> {
     const { log } = this.#options;
     const boundMs = sent.runs === 0 && !this.tasks?.size ? CLOSE_MS : BUSY_CLOSE_MS;
-    let stopTimer = (): void => {};
-    const late = new Promise<'late'>((resolve) => {
-      stopTimer = systemTimer(boundMs, () => resolve('late'));
-    });
     try {
-      if ((await Promise.race([thread?.close(), late])) === 'late')
+      if ((await within(boundMs, thread?.close(), systemTimer)) === LATE)
         log.warn(`its close() did not finish within ${boundMs} ms`);
     } catch (error) {
       const { message, stack } = failureOf(error);
       log.warn(`its close() failed: ${message}`, stack);
-    } finally {
-      stopTimer();
     }
   }
 

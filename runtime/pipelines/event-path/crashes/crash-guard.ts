@@ -9,7 +9,7 @@
 import type { Clock, Restore } from '../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import { raceAbort } from '../../../kit/race-abort.ts';
+import { raceAbort, until } from '../../../kit/race-abort.ts';
 import { BackupWait, type RestoredBackup } from './backup-wait.ts';
 
 /** Other leftover work gets this long before each turn. Most of it finishes meanwhile, and then holds up nothing behind it. */
@@ -94,7 +94,7 @@ export class CrashGuard {
   async #untilQuiet({ turnMs, ended }: Suspect): Promise<void> {
     const endMs = this.#clock.elapsedMs() + Math.min(turnMs, QUIET.waitMsMax);
     const isBusy = (): boolean => [...this.#members].some((member) => member.runsLeftovers());
-    while (isBusy() && this.#clock.elapsedMs() < endMs) await this.#clock.wait(QUIET.lookMs, ended);
+    await until(() => !isBusy(), { everyMs: QUIET.lookMs, endMs, clock: this.#clock, signal: ended });
     ended.throwIfAborted();
   }
 }

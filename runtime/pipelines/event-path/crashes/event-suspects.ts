@@ -29,7 +29,7 @@ import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { updateJson, type Znodes } from '../../../events/shared/znodes.ts';
-import { untilAborted } from '../../../kit/race-abort.ts';
+import { untilAborted, within } from '../../../kit/race-abort.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import { WAITS_FOR_BACKUP } from './backup-wait.ts';
 import type { CrashGuard } from './crash-guard.ts';
@@ -464,7 +464,7 @@ export class EventSuspects {
     const ask = async (partition: number): Promise<void> => {
       if (subscription.hasOffsets) found.set(partition, await subscription.leftoversOf(partition));
     };
-    await within(OFFSETS_MS, Promise.allSettled(partitions.map(ask)), seams);
+    await within(OFFSETS_MS, Promise.allSettled(partitions.map(ask)), seams.startTimer ?? systemTimer);
     return found;
   }
 
@@ -491,10 +491,4 @@ function isLeftover({ kind, stored, delivery }: PendingEvent, { atMs, end }: Lef
 /** The id of a partition's oldest event, if any is left in its topic. */
 function oldestOf(offsets: PartitionOffsets | undefined): readonly string[] {
   return offsets !== undefined && offsets.unsettled < offsets.end ? [`offset ${offsets.unsettled}`] : [];
-}
-
-async function within(ms: number, work: Promise<unknown>, { startTimer = systemTimer }: Seams): Promise<void> {
-  let stopTimer = (): void => {};
-  await Promise.race([work, new Promise<void>((resolve) => (stopTimer = startTimer(ms, resolve)))]);
-  stopTimer();
 }

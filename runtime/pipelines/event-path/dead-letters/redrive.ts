@@ -17,7 +17,7 @@ import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
 import { checkFilter, matches, type RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { TokenBucket } from '../../../../core/events/scheduling/handling-limits.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { LATE, timerOf, within } from '../../../kit/race-abort.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import type { Topic } from '../../base/topics/topic.ts';
@@ -187,16 +187,11 @@ class Redrive {
   /** Null if nothing arrives in time. What is still awaited then ends with the subscription. */
   async #within<Result>(ms: number, awaited: Promise<Result>): Promise<Result | null> {
     const { seams, signal } = this.#parts;
-    const quiet = new AbortController();
-    const silence = withAnySignal([quiet.signal, signal], (until) => seams.clock.wait(ms, until)).then(
-      () => null,
-      () => null,
-    );
-    try {
-      return await Promise.race([awaited, silence]);
-    } finally {
-      quiet.abort();
-    }
+    const outcome = await within(ms, awaited, timerOf(seams.clock), signal).catch((error: unknown) => {
+      if (error !== signal.reason) throw error;
+      return null;
+    });
+    return outcome === LATE ? null : outcome;
   }
 
   async fromMemory(): Promise<RedriveReport> {

@@ -11,6 +11,7 @@ import type { Timers } from '../../../../core/events/scheduling/timers.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { instantOf, type Seams, systemTimer } from '../../../events/shared/seams.ts';
+import { LATE, within } from '../../../kit/race-abort.ts';
 import type { CompletePropagator, CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 
 /** The pause before a partition is asked again doubles within these, while nothing is read. */
@@ -55,12 +56,8 @@ export class EndMarks {
     const ask = async (): Promise<void> => {
       this.#start = { at, ends: await propagator.writtenEnds() };
     };
-    let stopTimer = (): void => {};
-    const late = new Promise<string>((resolve) => {
-      stopTimer = systemTimer(START_MS, () => resolve(`no response within ${START_MS / 1000} s`));
-    });
-    const fault = await Promise.race([ask(), late]).catch(messageOf);
-    stopTimer();
+    const outcome = await within(START_MS, ask(), systemTimer).catch(messageOf);
+    const fault = outcome === LATE ? `no response within ${START_MS / 1000} s` : outcome;
     if (fault !== undefined && !signal.aborted)
       seams.log.warn(
         `new events may overtake timers that came due before this start, because the topic's end is unknown: ${fault}`,

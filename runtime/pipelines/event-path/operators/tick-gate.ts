@@ -7,6 +7,7 @@
  */
 
 import type { Clock } from '../../../../core/hooks/steps.ts';
+import { LATE, timerOf, within } from '../../../kit/race-abort.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 
 /** A running pipeline ticks every second unless it is busy. After a longer gap, the process has stood still. */
@@ -68,11 +69,8 @@ export class TickGate {
   /** Never rejects. */
   async backlogs(): Promise<HasBacklog> {
     if (this.#isAsking) return this.#unknown();
-    const answered = new AbortController();
-    const timeout = this.#clock.wait(ANSWER_MS, answered.signal);
-    const answer = await Promise.race([this.#ask(), timeout]).catch(() => undefined);
-    answered.abort();
-    return answer ?? this.#unknown();
+    const answer = await within(ANSWER_MS, this.#ask(), timerOf(this.#clock)).catch(() => undefined);
+    return answer === LATE ? this.#unknown() : (answer ?? this.#unknown());
   }
 
   async #ask(): Promise<HasBacklog> {

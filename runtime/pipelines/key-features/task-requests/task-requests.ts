@@ -25,8 +25,7 @@ import {
 } from '../../../../core/events/tasks/task-record.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { raceAbort } from '../../../kit/race-abort.ts';
-import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { raceAbort, timerOf, within } from '../../../kit/race-abort.ts';
 import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { HandlerWatches } from '../../base/handler/watches.ts';
 import type { Topics } from '../../base/topics/topics.ts';
@@ -252,11 +251,8 @@ export class TaskRequests {
     const overdue = [...tasks.overdueRequests];
     const repliers = [...new Set(overdue.map(([, name]) => name))].flatMap((name) => this.#repliersNamed(name));
     this.#isCatchingUp = true;
-    await withAnySignal([signal], async (until, abort) => {
-      const caughtUp = Promise.allSettled(repliers.map(({ intake }) => intake.store.query(() => {})));
-      await Promise.race([caughtUp, seams.clock.wait(LOAD_WAIT_MS, until).catch(() => {})]);
-      abort(null);
-    });
+    const caughtUp = Promise.allSettled(repliers.map(({ intake }) => intake.store.query(() => {})));
+    await within(LOAD_WAIT_MS, caughtUp, timerOf(seams.clock), signal).catch(() => {}); // closed
     this.#isCatchingUp = false;
     for (const [taskId] of overdue) {
       tasks.overdueRequests.delete(taskId);

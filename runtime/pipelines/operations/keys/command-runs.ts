@@ -6,8 +6,6 @@ import { countNotesOf } from '../../../../core/events/scheduling/decision.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { Sink } from '../../running/sink/sink.ts';
 
-const SINK_POLL_MS = 20;
-
 /** It continues with the next sink after a reload, which may also rename the pipeline. */
 export async function commandRuns(
   running: RunningPipelines,
@@ -39,7 +37,7 @@ export async function commandRuns(
     } finally {
       caller.end();
     }
-    await running.services.seams.clock.wait(SINK_POLL_MS, signal).catch(() => {}); // ended
+    await running.waitForSink(signal).catch(() => {}); // ended
   }
 }
 

@@ -42,7 +42,6 @@ import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
 
 const CONDITIONS_CHARS_MAX = 10_000;
-const SINK_POLL_MS = 20;
 
 export class KeyOperations {
   readonly #running: RunningPipelines;
@@ -295,7 +294,7 @@ export class KeyOperations {
     for (;;) {
       const count = (await this.#running.named(pipeline).stages.sink?.sink.keys.cancel(selection)) ?? null;
       if (count !== null) return count;
-      await this.#running.services.seams.clock.wait(SINK_POLL_MS, this.#running.ended.signal);
+      await this.#running.waitForSink();
     }
   }
 }

@@ -28,7 +28,6 @@ import type { RunningPipelines } from '../../running/lifecycle/running-pipelines
 import type { Sink } from '../../running/sink/sink.ts';
 import { type Activity, RunLists } from './run-lists.ts';
 
-const SINK_POLL_MS = 20;
 /** Another process can finish an event without a record, so a wait for that looks again this often. */
 const OTHERS_POLL_MS = 1000;
 const STAGES_MAX = 1000;
@@ -420,13 +419,13 @@ export class Peeks {
 
   /** Returns the running sink. During a reload, it waits for the new one. */
   async #sink(): Promise<Sink> {
-    const { services, closing } = this.#running;
+    const { closing } = this.#running;
     for (let sink = this.#sinkNow; ; sink = this.#sinkNow) {
       if (sink?.isRunning) return sink;
       if (sink?.intake.halted) throw sink.intake.halted;
       if (closing.signal.aborted || this.#states.isClosed)
         throw new RequestError('closed', `pipeline ${this.#config.name} was closed`);
-      await services.seams.clock.wait(SINK_POLL_MS, closing.signal).catch(() => {}); // The pipeline has closed.
+      await this.#running.waitForSink(closing.signal).catch(() => {}); // The pipeline has closed.
     }
   }
 }

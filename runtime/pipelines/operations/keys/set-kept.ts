@@ -9,7 +9,6 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { roomCheckOf } from '../../event-path/commit/key-records.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 
-const SINK_POLL_MS = 20;
 /** A partition that moves causes one refusal. */
 const TRIES = 3;
 
@@ -52,6 +51,6 @@ async function runningSinkOf(running: RunningPipelines, name: string) {
     const sink = running.named(name).stages.sink?.sink;
     if (sink?.intake.halted) throw sink.intake.halted;
     if (sink?.isRunning) return sink;
-    await running.services.seams.clock.wait(SINK_POLL_MS, running.ended.signal);
+    await running.waitForSink();
   }
 }

@@ -379,7 +379,8 @@ export class Maintenance {
    * writes any more. Until `endHold`, `publish` and all that would write are refused with the reason. Idempotent.
    */
   async hold(reason: string, { drainMs, signal }: HoldOptions): Promise<void> {
-    const within = (ms: number): AbortSignal => sharedSignal(AbortSignal.timeout(ms), this.#running.services.closing);
+    const abortAfter = (ms: number): AbortSignal =>
+      sharedSignal(AbortSignal.timeout(ms), this.#running.services.closing);
     await this.#running.lock.run('a move', async () => {
       this.#checkNoReprocess();
       // A start that is held drains nothing, and its conversions wait for the end of the move.
@@ -389,9 +390,9 @@ export class Maintenance {
       );
       // A paused generator would keep events that it has read, and publish them when the process stops.
       const ended = await Promise.all(
-        all.map((one) => one.removeSource(within(Math.max(DRAIN_TIMEOUT_MS, one.removeSourceMs)))),
+        all.map((one) => one.removeSource(abortAfter(Math.max(DRAIN_TIMEOUT_MS, one.removeSourceMs)))),
       );
-      const late = within(drainMs);
+      const late = abortAfter(drainMs);
       if (drainMs > 0) for (const one of all) await one.untilTopicIsEmpty(late);
       this.#running.lock.heldFor = reason;
       for (const one of all) one.pause();
@@ -400,7 +401,7 @@ export class Maintenance {
         throw new Error(`the generator of ${slow.name} has not ended: restart, and repeat the move`);
     });
     const finishing = this.#running.all().map((one) => {
-      const late = within(this.#running.configOf(one.name).handling.stopTimeoutMs);
+      const late = abortAfter(this.#running.configOf(one.name).handling.stopTimeoutMs);
       const liftLimit = one.stages.sink?.sink.parts.committer.patience.limit({ late });
       return one.untilStill(late).finally(liftLimit);
     });

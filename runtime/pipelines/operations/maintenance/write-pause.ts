@@ -5,6 +5,7 @@
 
 import type { Clock, Propagator } from '../../../../core/hooks/steps.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
+import { until } from '../../../kit/race-abort.ts';
 import type { PausableWrites } from '../../base/topics/pausable-writes.ts';
 import type { WritePause } from '../reprocess/other-processes.ts';
 
@@ -40,7 +41,7 @@ export async function pauseOwnWrites(services: WriterServices, request: WritePau
 /** @returns false if one stays open for too long */
 export async function untilWritesEnd(writes: PausableWrites, clock: Clock, signal: AbortSignal): Promise<boolean> {
   const lateMs = clock.elapsedMs() + OPEN_WRITES_MS;
-  while (writes.open > 0 && clock.elapsedMs() < lateMs) await clock.wait(LOOK_MS, signal);
+  await until(() => writes.open === 0, { everyMs: LOOK_MS, endMs: lateMs, clock, signal });
   return writes.open === 0;
 }
 

@@ -172,11 +172,14 @@ export class Reload {
     const { closing } = this.#services;
     // The handlers share their time, and a generator that hangs must not use it up.
     let usedMs = 0;
-    const within = (ms: number): AbortSignal => AbortSignal.timeout(Math.max(0, Math.ceil(ms - usedMs)));
+    const abortAfter = (ms: number): AbortSignal => AbortSignal.timeout(Math.max(0, Math.ceil(ms - usedMs)));
     for (const replacement of replacements) {
       await replacement.stopSource(RELOAD_TIMEOUT_MS, closing);
       const beganMs = monotonicMs();
-      await replacement.stopSink(sharedSignal(within(RELOAD_TIMEOUT_MS), closing), within(RELOAD_TIMEOUT_MS / 2));
+      await replacement.stopSink(
+        sharedSignal(abortAfter(RELOAD_TIMEOUT_MS), closing),
+        abortAfter(RELOAD_TIMEOUT_MS / 2),
+      );
       usedMs += monotonicMs() - beganMs;
     }
   }

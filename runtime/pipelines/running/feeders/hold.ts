@@ -19,8 +19,7 @@ import {
 } from '../../../../core/events/time/survey.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
-import { raceAbort } from '../../../kit/race-abort.ts';
-import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { LATE, raceAbort, timerOf, within } from '../../../kit/race-abort.ts';
 import type { HeldTime } from '../../base/pipeline-status.ts';
 import type { Feeding, HeldClocks, Hold } from '../../event-path/operators/held-clocks.ts';
 import { finishedIn } from './finished.ts';
@@ -297,12 +296,9 @@ export class PipelineHold implements Hold {
   async #facts(): Promise<Facts> {
     const patienceMs = PATIENCE_MS[this.#asking === null ? 'first' : 'again'];
     const asking = this.#asking ?? this.#feeders.look(this.#survey);
-    const facts = await withAnySignal([this.#options.signal], async (signal, end) => {
-      const late = this.#clock.wait(patienceMs, signal).then(() => null);
-      this.#asking = null;
-      return await Promise.race([asking, late]).finally(() => end(null));
-    });
-    if (facts !== null) return facts;
+    this.#asking = null;
+    const facts = await within(patienceMs, asking, timerOf(this.#clock), this.#options.signal);
+    if (facts !== LATE) return facts;
     this.#asking = asking;
     throw new Error('no response');
   }

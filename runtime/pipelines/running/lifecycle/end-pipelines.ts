@@ -11,6 +11,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
+import { idleTimer, LATE, until, within } from '../../../kit/race-abort.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { PipelineStatus } from '../../base/pipeline-status.ts';
 import type { Pipeline } from './pipeline.ts';
@@ -51,7 +52,7 @@ export async function endPipelines(all: readonly Ending[], options: EndOptions):
 }
 
 async function stopAll(keeping: readonly Ending[], draining: readonly Ending[], options: EndOptions): Promise<boolean> {
-  const finished = keeping.map(({ pipeline, boundMs }) => pipeline.stopStarting(within(boundMs, options), boundMs));
+  const finished = keeping.map(({ pipeline, boundMs }) => pipeline.stopStarting(abortAfter(boundMs, options), boundMs));
   let open = keeping.map((one) => new LastRequests(one, options));
   while (open.length > 0) {
     const areBusy = await Promise.all(open.map((one) => one.serve()));
@@ -71,7 +72,7 @@ async function drainAll(all: readonly Ending[], stopped: Promise<unknown>, optio
   const drain = async (spentMs: number): Promise<void> => {
     await Promise.all(
       ends.map(async (end) => {
-        end.isInTime &&= await end.pipeline.drainForGood(within(end.boundMs - spentMs, options), end.boundMs);
+        end.isInTime &&= await end.pipeline.drainForGood(abortAfter(end.boundMs - spentMs, options), end.boundMs);
       }),
     );
   };
@@ -79,7 +80,7 @@ async function drainAll(all: readonly Ending[], stopped: Promise<unknown>, optio
   await drain(0);
   await stopped;
   const startedMs = monotonicMs();
-  while (options.isPublishing() && monotonicMs() - startedMs < PUBLISH_MS) await pause(POLL_MS);
+  await until(() => !options.isPublishing(), { everyMs: POLL_MS, endMs: startedMs + PUBLISH_MS });
   // A handler may have sent events to a pipeline that was already idle.
   // And a window may have waited for a pipeline that has become idle since, without sending anything.
   const isHeld = (): boolean => all.some(({ pipeline }) => pipeline.stages.sink?.sink.clocks?.heldTimes().length);
@@ -96,7 +97,7 @@ async function drainAll(all: readonly Ending[], stopped: Promise<unknown>, optio
     ends.map(async ({ pipeline, boundMs, handledBefore, isInTime }) => {
       // Running events get their own time, unless one of them is what took so long.
       const hasTime = isInTime || pipeline.handled > handledBefore;
-      return (await pipeline.finishRunning(within(hasTime ? boundMs : 0, options), boundMs)) && isInTime;
+      return (await pipeline.finishRunning(abortAfter(hasTime ? boundMs : 0, options), boundMs)) && isInTime;
     }),
   );
   return !finished.includes(false);
@@ -149,13 +150,14 @@ class LastRequests {
 
   /** Each running event has the whole bound, also one that started during the stop. */
   async finish(): Promise<boolean> {
-    const late = within(this.#startedMs + this.#boundMs - monotonicMs(), this.#options);
+    const late = abortAfter(this.#startedMs + this.#boundMs - monotonicMs(), this.#options);
     return await this.#pipeline.finishRunning(late, this.#boundMs);
   }
 
   /** A broker that is away must not hold up the stop. */
   async #lag(): Promise<number> {
-    return (await Promise.race([this.#pipeline.lag(), pause(QUIET_MS, null, { ref: false })])) ?? 0;
+    const lag = await within(QUIET_MS, this.#pipeline.lag(), idleTimer);
+    return lag === LATE ? 0 : (lag ?? 0);
   }
 
   #setServing(isServing: boolean): void {
@@ -186,6 +188,6 @@ export function hasCalls({ running, tasks }: PipelineStatus): boolean {
   return running + (tasks?.running ?? 0) > 0;
 }
 
-function within(ms: number, { closing }: EndOptions): AbortSignal {
+function abortAfter(ms: number, { closing }: EndOptions): AbortSignal {
   return sharedSignal(AbortSignal.timeout(Math.max(0, Math.ceil(ms))), closing);
 }

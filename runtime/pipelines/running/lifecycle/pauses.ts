@@ -3,10 +3,10 @@
  * While this process writes a change, it ignores the znode, which still has the old state.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../../events/shared/znodes.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import { retry } from '../../../kit/retry.ts';
 
 export const PAUSED_PATH = '/threadkeeper/paused';
@@ -77,7 +77,7 @@ export class Pauses {
 
   /** A program may close right after a pause, without waiting for it. Gives that write a moment. */
   async untilWritten(): Promise<void> {
-    if (this.#writes.size > 0) await Promise.race([this.#writes.settled(), pause(CLOSE_MS, undefined, { ref: false })]);
+    if (this.#writes.size > 0) await within(CLOSE_MS, this.#writes.settled(), idleTimer);
   }
 }
 

@@ -54,6 +54,7 @@ import { Rounds } from './rounds.ts';
 /** @param signal  cancels all waits */
 type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGroups>;
 
+const SINK_POLL_MS = 20;
 const CONVERSION_LOOK_MS = 50;
 
 export interface RunningOptions {
@@ -242,6 +243,11 @@ export class RunningPipelines {
     if (checked.pipelines.some(({ config }) => definedSteps(config) !== null))
       this.converter ??= await this.#converterOf?.(this);
     await this.converter?.check(checked);
+  }
+
+  /** A reload replaces the sink. An operation that finds none running waits this long, and looks again. */
+  waitForSink(signal: AbortSignal = this.ended.signal): Promise<void> {
+    return this.services.seams.clock.wait(SINK_POLL_MS, signal);
   }
 
   conversionOf(name: string): PendingConversion | undefined {

@@ -10,9 +10,10 @@
  * executor.ts shows what happens to an event. The intake, with its scheduler and its store, outlives the sink in a reload.
  */
 
-import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
+import { idleTimer, within } from '../../../kit/race-abort.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import type { HoldView } from '../../base/handler/handler-runner.ts';
@@ -168,7 +169,7 @@ export class Sink implements IntakeReader {
   async lag(): Promise<number | null> {
     const { intake } = this;
     if (intake.loadingSinceMs !== null) {
-      await Promise.race([intake.loaded(), pause(LOAD_WAIT_MS, undefined, { ref: false })]);
+      await within(LOAD_WAIT_MS, intake.loaded(), idleTimer);
       if (intake.loadingSinceMs !== null) return null;
     }
     try {
