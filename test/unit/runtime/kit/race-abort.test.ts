@@ -23,7 +23,10 @@ t('within ends with the work, the timer or the signal, and cancels its timer eac
 
 t('until polls by its clock, and ends with the condition or the time', async () => {
   let nowMs = 0;
-  const clock = { elapsedMs: () => nowMs, wait: async (ms: number) => void (nowMs += ms) };
+  const wait = async (ms: number) => {
+    nowMs += ms;
+  };
+  const clock = { elapsedMs: () => nowMs, wait };
   const polling = { everyMs: 10, endMs: 100, clock, signal: new AbortController().signal };
   await until(() => nowMs >= 25, polling);
   assert.is(nowMs, 30);
