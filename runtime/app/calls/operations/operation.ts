@@ -78,6 +78,8 @@ export interface Operation<Input, Result> {
   readonly returnsCopy?: boolean;
   /** It stands in for a pipeline's workers, so it never goes to one of them. */
   readonly needsNoWorker?: boolean;
+  /** A caller may repeat it until some work is done, as with a handle's `get` or `list`. A shutdown serves such callers. */
+  readonly isPolled?: boolean;
   /**
    * The result is JSON.
    * @param signal  is aborted when a remote caller has gone
@@ -103,27 +105,23 @@ export interface Feed<Input, Item> {
   resume?(params: Input, last: Item): Input;
 }
 
+type ReadFlags = Pick<Operation<never, unknown>, 'returnsCopy' | 'needsNoWorker' | 'isPolled'>;
+
 export function read<Shape extends Fields, Result>(
   params: Shape,
   run: Operation<Params<Shape>, Result>['run'],
+  flags?: ReadFlags,
 ): Operation<Params<Shape>, Result> {
-  return { params, access: 'read', inStop: 'runs', run: byAnyName(run) };
+  return { params, access: 'read', inStop: 'runs', ...flags, run: byAnyName(run) };
 }
 
 /** A read that waits for work. A stop leaves it to the next process. */
 export function wait<Shape extends Fields, Result>(
   params: Shape,
   run: Operation<Params<Shape>, Result>['run'],
+  flags?: ReadFlags,
 ): Operation<Params<Shape>, Result> {
-  return { ...read(params, run), inStop: 'repeats', isLong: true };
-}
-
-export function returningCopy<Input, Result>(operation: Operation<Input, Result>): Operation<Input, Result> {
-  return { ...operation, returnsCopy: true };
-}
-
-export function withoutWorker<Input, Result>(operation: Operation<Input, Result>): Operation<Input, Result> {
-  return { ...operation, needsNoWorker: true };
+  return { ...read(params, run, flags), inStop: 'repeats', isLong: true };
 }
 
 export function routeOf(name: string): string {

@@ -40,11 +40,9 @@ import {
   type Operation,
   type OperationHost,
   read,
-  returningCopy,
   routeOf,
   type Workers,
   wait,
-  withoutWorker,
 } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe, place } from './param-fields.ts';
 
@@ -94,7 +92,7 @@ const operations = {
   /** Responds once the pipelines run. */
   hello: read({}, () => undefined),
 
-  status: read({}, (_, host) => host.status()),
+  status: read({}, (_, host) => host.status(), { isPolled: true }),
 
   statusOf: read({ pipeline }, async ({ pipeline }, host) => {
     if (host.allProcesses) return await host.allProcesses.statusOf(pipeline);
@@ -181,7 +179,11 @@ const operations = {
     },
   ),
 
-  stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keys.tableOf(pipeline).stateOf(key)),
+  stateOf: read(
+    { pipeline, key },
+    ({ pipeline, key }, { pipelines }) => pipelines.keys.tableOf(pipeline).stateOf(key),
+    { isPolled: true },
+  ),
 
   historyOf: read(
     {
@@ -196,17 +198,18 @@ const operations = {
     },
     ({ from, to, timezone, after, ...request }, { pipelines }) =>
       pipelines.keys.historyOf({ ...request, ...boundsOf({ from, to, timezone }), after: after ?? undefined }),
+    { isPolled: true },
   ),
 
-  peek: returningCopy(
-    read({ pipeline, key, query }, ({ pipeline, key, query }, host) => peeksOf(pipeline, host).once(key, query)),
-  ),
+  peek: read({ pipeline, key, query }, ({ pipeline, key, query }, host) => peeksOf(pipeline, host).once(key, query), {
+    isPolled: true,
+    returnsCopy: true,
+  }),
 
-  peekUntil: returningCopy(
-    wait(
-      { pipeline, key, query, waitMs: number({ min: 0, max: TIMEOUT_MAX_MS }) },
-      ({ pipeline, key, query, waitMs }, host, signal) => peeksOf(pipeline, host).until(key, query, { waitMs, signal }),
-    ),
+  peekUntil: wait(
+    { pipeline, key, query, waitMs: number({ min: 0, max: TIMEOUT_MAX_MS }) },
+    ({ pipeline, key, query, waitMs }, host, signal) => peeksOf(pipeline, host).until(key, query, { waitMs, signal }),
+    { returnsCopy: true },
   ),
 
   states: read(
@@ -216,47 +219,46 @@ const operations = {
       if (query !== undefined) return peeksOf(pipeline, host).page(request, query);
       return host.pipelines.keys.tableOf(pipeline).entries(request);
     },
+    { isPolled: true },
   ),
 
-  peekRuns: returningCopy(
-    read(
-      { pipeline, ...page, status: maybe(text()), phase: maybe(oneOf(PHASES)), reverse: maybe(flag(false)) },
-      ({ pipeline, status, ...request }, host) =>
-        peeksOf(pipeline, host).lists.runs({ ...request, where: status === undefined ? {} : { status } }),
-    ),
+  peekRuns: read(
+    { pipeline, ...page, status: maybe(text()), phase: maybe(oneOf(PHASES)), reverse: maybe(flag(false)) },
+    ({ pipeline, status, ...request }, host) =>
+      peeksOf(pipeline, host).lists.runs({ ...request, where: status === undefined ? {} : { status } }),
+    { isPolled: true, returnsCopy: true },
   ),
 
   peekRunCounts: read({ pipeline, prefix: maybe(page.prefix) }, ({ pipeline, prefix = '' }, host) =>
     peeksOf(pipeline, host).lists.counts(prefix),
   ),
 
-  peekAbsent: withoutWorker(
-    wait(
-      { pipeline, topic: text(), ...absentQuery, ...readSettings },
-      async (request, host, signal): Promise<unknown> =>
-        (await host.catalog?.absentRuns(host.pipelines))?.page(request, signal),
-    ),
+  peekAbsent: wait(
+    { pipeline, topic: text(), ...absentQuery, ...readSettings },
+    async (request, host, signal): Promise<unknown> =>
+      (await host.catalog?.absentRuns(host.pipelines))?.page(request, signal),
+    { needsNoWorker: true },
   ),
 
-  peekAbsentKey: withoutWorker(
-    wait(
-      { pipeline, topic: text(), key, query, ...readSettings },
-      async (request, host): Promise<unknown> => (await host.catalog?.absentRuns(host.pipelines))?.peek(request),
-    ),
+  peekAbsentKey: wait(
+    { pipeline, topic: text(), key, query, ...readSettings },
+    async (request, host): Promise<unknown> => (await host.catalog?.absentRuns(host.pipelines))?.peek(request),
+    { needsNoWorker: true },
   ),
 
-  pauseAbsent: withoutWorker(
-    change(
-      { pipeline, topic: text(), isPaused: flag(true) },
-      {
-        inStop: 'repeats',
-        run: async (request, host) => (await host.catalog?.absentRuns(host.pipelines))?.pause(request),
-      },
-    ),
+  pauseAbsent: change(
+    { pipeline, topic: text(), isPaused: flag(true) },
+    {
+      inStop: 'repeats',
+      needsNoWorker: true,
+      run: async (request, host) => (await host.catalog?.absentRuns(host.pipelines))?.pause(request),
+    },
   ),
 
-  countStates: read({ pipeline, by: text(), prefix: maybe(page.prefix) }, ({ pipeline, ...options }, { pipelines }) =>
-    pipelines.keys.countStates(pipeline, options),
+  countStates: read(
+    { pipeline, by: text(), prefix: maybe(page.prefix) },
+    ({ pipeline, ...options }, { pipelines }) => pipelines.keys.countStates(pipeline, options),
+    { isPolled: true },
   ),
 
   entries: read(

@@ -19,6 +19,7 @@ import type { ConfiguredPipelines } from '../../calls/coordination/coordinator.t
 import { withFormerAddress, withFormerName } from '../../calls/operations/former-names.ts';
 import type { Stored } from '../../calls/operations/publish-queue.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from '../../calls/operations/table.ts';
+import { OPERATIONS } from '../../calls/operations/table.ts';
 import { RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
 import type { EventsOptions } from '../../services/observers/typed-events.ts';
 import { OwnTransport } from './own-transport.ts';
@@ -34,16 +35,6 @@ export const HELD_UP_MS = 2000;
 const POLL_MS = 5;
 /** A stand-in that has handed over leaves the directory alone for this long. */
 const HANDOVER_MS = 1000;
-/** The reads that a caller may repeat until some work is done. A handle's `get`, `list` and `counts` use them too. */
-const POLLS: ReadonlySet<OperationName> = new Set([
-  'stateOf',
-  'historyOf',
-  'peek',
-  'peekRuns',
-  'states',
-  'countStates',
-  'status',
-]);
 
 /** The owner runs the handlers. A guest sends its calls to the owner, and may take over. */
 export type Role = 'guest' | 'owner';
@@ -134,7 +125,7 @@ export class JoinedRuntime extends RemoteRuntime {
   /** @internal */
   override perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
     const [name, params, ...rest] = args;
-    if (POLLS.has(name)) this.polledMs = monotonicMs();
+    if (OPERATIONS[name].isPolled) this.polledMs = monotonicMs();
     return this.#byEitherName(params, (named) => super.perform(name, named, ...rest));
   }
 
