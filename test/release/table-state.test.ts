@@ -5,6 +5,7 @@ import type { From } from 'threadkeeper/streams';
 import { builtRelease, importEntry, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('release/table-state', { timeoutMs: 120_000 });
@@ -125,5 +126,20 @@ t(
     assert.equal(repaired, ['4 at 5', '2 at 20000']);
   },
 );
+
+t('the command reads a history of 0.1.3 in a time zone, which that release does not know', async () => {
+  const build = (from: From) =>
+    from('in')
+      .window({ days: { timezone: 'Europe/Berlin' } }, { early: true })
+      .aggregate({ n: { by: 'count' } })
+      .keep({ historyMs: 1e12 });
+  await life(OLD, 'zone', build, async (app) => {
+    await app.publish('in', { ...at(0, 'a', 1), time: '2024-01-02T12:00:00Z' });
+    await app.catchUp('p');
+    const command = `events state p a --history --from 2024-01-02 --timezone Europe/Berlin --pid ${process.pid}`;
+    const { stdout, stderr } = await runThreadkeeper(command.split(' '), { cwd: directory.path });
+    assert.match(stdout + stderr, '2024-01-01T23:00:00.000Z');
+  });
+});
 
 t.run();

@@ -7,6 +7,7 @@ import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
 import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../core/events/state/state-pages.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { perform } from '../../app/calls/link/admin-calls.ts';
+import { boundsToSend } from '../../app/calls/operations/history-options.ts';
 import { rawIfKnown } from '../../compat/cli/older-process.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
@@ -92,7 +93,7 @@ async function printHistory(pipeline: string, key: string | undefined, flags: Ke
       throw new UsageError(
         'a history needs KEY and --history, and takes only --from, --to, --timezone, --reverse and --limit',
       );
-    const request = { pipeline, key, from, to, timezone, reverse };
+    const request = { pipeline, key, ...boundsToSend({ from, to, timezone }), reverse };
     const pages = listPages(
       (page) => perform(client, 'historyOf', { ...request, after: page.after, limit: page.limit }),
       { limit: limit + 1 },
