@@ -43,11 +43,12 @@ type StepOptions = Readonly<Record<string, string>>;
 export function otherOptionIn(onThread: StepOptions, onApp: StepOptions): string | null {
   const name = Object.keys({ ...onApp, ...onThread }).find((one) => onThread[one] !== onApp[one]);
   if (name === undefined) return null;
-  const cause = `${name} is ${onThread[name] ?? 'not set'} on a worker thread, and ${onApp[name] ?? 'not set'} on the app's`;
-  return `${cause}. Compute it from what each thread can read, such as an environment variable, and not from process.argv`;
+  return `${name} is ${onThread[name] ?? 'not set'} on a worker thread, and ${onApp[name] ?? 'not set'} on the app's`;
 }
 
 /** @param difference  from `otherOptionIn` */
 export function threadsWithOtherOption(difference: string): Remark {
-  return { code: 'idle-threads', detail: `its steps run on the app's thread, because ${difference}` };
+  const advice =
+    'Compute it from what each thread can read, such as an environment variable, and not from process.argv';
+  return { code: 'idle-threads', detail: `its steps run on the app's thread, because ${difference}. ${advice}` };
 }

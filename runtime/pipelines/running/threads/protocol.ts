@@ -191,7 +191,7 @@ export interface AheadCalls {
 
 export interface ThreadCalls extends TableCalls, WorkCalls, AheadCalls {
   /** The first call. @returns null, or why it has failed. See `importerIn` */
-  load(origin: StepsOrigin): Promise<LoadFailure | null>;
+  load(origin: StepsOrigin, mayFallBack: boolean): Promise<LoadFailure | null>;
 }
 
 export interface SentCall {

@@ -27,7 +27,7 @@ interface SessionOptions {
   readonly calls: AppCalls;
   readonly timeoutMs: number;
   readonly delayMs: number;
-  /** Whether the definition can still move to the app's thread. Otherwise other options are a failure to load. */
+  /** Whether the definition can still move to the app's thread. Otherwise a thread with other options only warns. */
   readonly mayFallBack: boolean;
   /** It is called before the open calls reject. */
   readonly onEnd: (session: Session, end: ThreadEnd) => void;
@@ -138,15 +138,16 @@ export class Session implements ThreadUser {
   }
 
   async #load(): Promise<void> {
-    const { origin, pool } = this.#options;
+    const { origin, pool, mayFallBack } = this.#options;
     const tried = [...pool.importers];
     const source = { ...pool.withAllCode(origin.source), importer: tried.at(-1) };
-    const failure = await this.link.ask('load', { ...origin, source, idPrefix: `${origin.idPrefix}t${this.id}-` });
+    const idPrefix = `${origin.idPrefix}t${this.id}-`;
+    const failure = await this.link.ask('load', { ...origin, source, idPrefix }, mayFallBack);
     this.#stopTimer();
     this.isLoaded = failure === null;
     if (failure === null) return;
     const { message, importer = source.url } = failure;
-    if (failure.hasOtherOption && this.#options.mayFallBack) {
+    if (failure.hasOtherOption) {
       this.otherOption = message;
       return;
     }

@@ -17,6 +17,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { namedLog, writerOf } from '../../../events/shared/pipeline-log.ts';
+import { reportingWait } from '../../../kit/plugin-phases.ts';
 import { type CheckedPipeline, type CheckedStep, stepThreadsOf } from '../../base/config/check-pipelines.ts';
 import { RELEASE } from '../../base/handler/release.ts';
 import { threadSourceOf } from '../../base/plugins/handler-file.ts';
@@ -128,7 +129,9 @@ class DefinitionThreads implements StepThreads {
   }
 
   async fallback(): Promise<StepThreads | null> {
-    const difference = await this.#sessions.findOtherOption();
+    const report = (seconds: number): void =>
+      this.#definition.context.log.warn(`still waiting for its module on its threads after ${seconds} s`);
+    const difference = await reportingWait(this.#sessions.findOtherOption(), report);
     const { name: pipeline } = this.#definition.checked.config;
     return difference === null
       ? null

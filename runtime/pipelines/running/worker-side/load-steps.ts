@@ -33,11 +33,14 @@ export interface LoadedSteps {
 
 export class OtherOptionError extends Error {}
 
-/** @throws if the module does not load, or has other steps than on the app's thread; OtherOptionError */
-export async function loadSteps(place: Place): Promise<LoadedSteps> {
+/** @throws if the module does not load, or has other steps than on the app's thread; OtherOptionError, with `mayFallBack` */
+export async function loadSteps(place: Place, mayFallBack: boolean): Promise<LoadedSteps> {
   const recipe = await importRecipe(place);
   const difference = otherOptionIn(recipe.stepOptions ?? {}, place.origin.stepOptions);
-  if (difference !== null) throw new OtherOptionError(difference);
+  if (difference !== null && mayFallBack) throw new OtherOptionError(difference);
+  // The first threads have agreed, so the option has changed since, as with the date. A restart would take the new one too.
+  if (difference !== null)
+    place.log.warn(`a new thread continues with a changed option: ${difference}. Restart to give it to all threads`);
   const surroundings = new Surroundings(place);
   const operator = await createOperator(recipe, place, surroundings);
   const link = { name: STEPS_OPERATOR, plugin: place.origin.plugin, operator, isStateless: recipe.stateless === true };

@@ -44,7 +44,7 @@ class ServedDefinition {
   }
 
   async #serve(method: string, parameters: readonly unknown[]): Promise<unknown> {
-    if (method === 'load') return await loads.run(() => this.#load(parameters[0] as StepsOrigin));
+    if (method === 'load') return await loads.run(() => this.#load(...(parameters as Parameters<ThreadCalls['load']>)));
     const { tables, work, calls } = await this.#loaded;
     if (method in work) return await this.#queue.run(() => callMethod(work, method, parameters));
     if (method in calls) return await callMethod(calls, method, parameters);
@@ -53,7 +53,7 @@ class ServedDefinition {
     return await begun;
   }
 
-  async #load(origin: StepsOrigin): ReturnType<ThreadCalls['load']> {
+  async #load(origin: StepsOrigin, mayFallBack: boolean): ReturnType<ThreadCalls['load']> {
     try {
       const [link, session, activity, log, closing] = [
         this.#link,
@@ -62,7 +62,7 @@ class ServedDefinition {
         this.#log,
         this.#closing,
       ];
-      this.#onLoaded(await loadSteps({ origin, link, session, activity, log, closing }));
+      this.#onLoaded(await loadSteps({ origin, link, session, activity, log, closing }, mayFallBack));
       return null;
     } catch (error) {
       const importer = origin.source.pluginName === undefined ? undefined : importerIn(propertiesOf(error).cause);
