@@ -123,6 +123,24 @@ t('a value is tried again after the delay of its pipeline, and not only with the
   assert.equal(out(), ['cups 1']);
 });
 
+t('many keys take turns while their target is away, and all follow the first that gets through', async () => {
+  const { topology, out } = await begin((from) => WAITING.lookup(from).map(ask), {
+    retry: { delayMs: 100, maxDelayMs: 100 },
+  });
+  down = new Set(Array.from({ length: 100 }, (_, number) => `key-${number}`));
+  await topology.publish(
+    numbers,
+    [...down].map((key) => at(1, key, 1)),
+  );
+  await topology.advance(2000);
+  const before = refusals;
+  await topology.advance(5000);
+  assert.ok(refusals - before <= 100, `${refusals - before} tries in five seconds`);
+  down.clear();
+  await topology.advance(1000);
+  assert.is(out().length, 100);
+});
+
 t('after unavailableMs, the values that wait fail', async () => {
   const { topology, out, status } = await begin((from) => WAITING.lookup(from).map(ask), {
     retry: { unavailableMs: 5000 },

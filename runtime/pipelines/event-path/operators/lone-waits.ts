@@ -4,11 +4,18 @@
  *     held ──its backoff is over──▶ released ──a call has done all that is due──▶ forgotten
  *       ▲                              │
  *       └───────it fails again─────────┘
+ *
+ * If many keys wait, their target is probably away for all. So they take turns, until one of them gets through.
  */
 
 import type { KeyHolder } from '../../../../core/events/operators/key-holder.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Outage } from '../../../../core/events/scheduling/poison.ts';
+
+/** Between the tries of two keys that take turns. */
+const TURN_MS = 100;
+/** So few keys go only by their backoffs. */
+const FEW_KEYS = 10;
 
 export interface Wait {
   readonly outage: Outage;
@@ -24,6 +31,8 @@ export interface LoneWait extends Wait {
   readonly id: string;
   /** What has first released that value. */
   readonly by: 'event' | 'tick';
+  /** Set while it waits for its turn: the end of its own backoff. */
+  readonly ownMs?: number | undefined;
 }
 
 export class LoneWaits {
@@ -58,7 +67,9 @@ export class LoneWaits {
     return this.#released.get(name) ?? this.#held.get(name);
   }
 
-  hold(wait: LoneWait): void {
+  hold(own: LoneWait, elapsedMs: number): void {
+    const turnMs = elapsedMs + TURN_MS * (this.#held.size - FEW_KEYS);
+    const wait = turnMs > own.atMs ? { ...own, atMs: turnMs, ownMs: own.atMs } : own;
     const name = waitNameOf(wait.holder, wait.key);
     // A step may have got a new holder.
     this.#held.get(name)?.holder.release(wait.key);
@@ -82,8 +93,15 @@ export class LoneWaits {
     }
   }
 
-  forgetReleased(): void {
-    if (this.#released.size > 0) this.#released.clear();
+  forgetReleased(elapsedMs: number): void {
+    if (this.#released.size === 0) return;
+    this.#released.clear();
+    for (const [name, wait] of this.#held) {
+      if (wait.ownMs === undefined) continue;
+      const atMs = Math.max(wait.ownMs, elapsedMs);
+      this.#held.set(name, { ...wait, atMs, ownMs: undefined });
+      this.nextMs = Math.min(this.nextMs, atMs);
+    }
   }
 }
 

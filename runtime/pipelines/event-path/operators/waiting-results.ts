@@ -105,7 +105,7 @@ export class WaitingResults {
       return false;
     }
     if (waits.isEmpty) this.#log(partition, failure);
-    waits.hold({ ...wait, holder, key, id, by });
+    waits.hold({ ...wait, holder, key, id, by }, this.#seams.clock.elapsedMs());
     this.#lone.set(partition, waits);
     return true;
   };
@@ -148,7 +148,7 @@ export class WaitingResults {
       const retryAfterMs = this.untilRetryMs(partition);
       return { message, retryable: true, isUnavailable: true, usesAttempt: false, retryAfterMs };
     }
-    if (!hasMoreDue) waits.forgetReleased();
+    if (!hasMoreDue) waits.forgetReleased(this.#seams.clock.elapsedMs());
     if (waits.isEmpty) this.#lone.delete(partition);
     return null;
   }
