@@ -10,8 +10,8 @@ import { pathToFileURL } from 'node:url';
 import type { Stream } from 'threadkeeper/streams';
 import { accessLogOf, countryOf, seededHits } from '../programs/analytics-hits.ts';
 import { type Branch, dashboardOf, eventsOf, type Traffic } from '../programs/dashboard.ts';
+import { bytesIn } from '../support/folder-bytes.ts';
 import { importEntry } from './jobs/ours.ts';
-import { writtenBytes } from './process-cost.ts';
 import { spreadOf } from './spread.ts';
 import { publish, workOff } from './streams/backlogs.ts';
 
@@ -21,7 +21,7 @@ export type Load =
 
 export interface Figures {
   readonly figure: number;
-  /** Of a backlog: the bytes that the process has written for each hit, until it has stopped. */
+  /** Of a backlog: the bytes in the state topic for each hit. What else the process writes depends on the time that it takes. */
   readonly bytes?: number;
 }
 
@@ -112,19 +112,18 @@ async function callInstantly(count: number): Promise<number> {
   return (spreadOf(added.slice(1))?.median ?? Number.NaN) / count;
 }
 
-/** Processor time for each stored hit. It includes the stop, because that saves what the run has put off. */
+/** Processor time for each stored hit. It includes the stop, which saves the copies on disk. */
 async function catchUp(traffic: Traffic, branches: readonly Branch[]): Promise<Figures> {
   const app = defineApp({ handlers: [dashboardOf(definePipeline, branches)], config: {} });
   const events = eventsOf(traffic);
   await app.pause('site');
   while (events.length > 0) await app.publish('hits', events.splice(0, 2000));
-  const bytesBefore = writtenBytes([process.pid]);
   const micros = await microsOf(async () => {
     await app.resume('site');
     await app.catchUp('site');
     await app.stop();
   });
-  return { figure: micros / traffic.hits, bytes: (writtenBytes([process.pid]) - bytesBefore) / traffic.hits };
+  return { figure: micros / traffic.hits, bytes: bytesIn('data/events/site.state') / traffic.hits };
 }
 
 async function figuresOf(load: Load): Promise<Figures> {
