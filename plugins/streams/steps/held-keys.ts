@@ -9,7 +9,8 @@
 import type { KeyHolder } from '../../../core/events/operators/key-holder.ts';
 import type { TimedEntry, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import type { StepState } from '../step.ts';
-import { keyOfWaiting, WAITING } from './waiting.ts';
+import { keyOfSingle } from './value-groups.ts';
+import { WAITING } from './waiting.ts';
 
 const HELD_MAX = 1000;
 
@@ -29,7 +30,7 @@ interface HeldFront {
   readonly undos: number;
 }
 
-export const WAITING_VALUES: KeyedIndex = { index: WAITING, keyOf: keyOfWaiting, heldMax: HELD_MAX };
+export const WAITING_VALUES: KeyedIndex = { index: WAITING, keyOf: keyOfSingle, heldMax: HELD_MAX };
 
 export class HeldKeys implements KeyHolder {
   readonly step: string;

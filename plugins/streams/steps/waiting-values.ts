@@ -1,8 +1,8 @@
 /**
  * The values of `lookup` and `process`, which each wait until the step's time has reached them.
  *
- *     add ─▶ the batch's queue ──flush──▶ the table (waiting.ts)
- *                   └──────── take, by time and then by arrival ────────┘
+ *     add ─▶ the batch's queue ──flush──▶ the table: groups (value-groups.ts), or single entries (waiting.ts)
+ *                   └─── take, by time and then by arrival ───┘
  *
  * So a value that is due within its batch changes no entry. One that meets an unavailable target goes into the table at once, and its
  * key is held (held-keys.ts).
@@ -12,11 +12,13 @@ import type { WaitAlone } from '../../../core/events/operators/key-holder.ts';
 import type { BatchCache, Cached, CacheKind, StateStore } from '../../../core/events/operators/state-store.ts';
 import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import type { TimedEntry } from '../../../core/events/operators/time-index.ts';
+import { groupsGate } from '../../compat/streams/groups-gate.ts';
 import { type Item, inheritedBy } from '../item.ts';
 import { NOTHING, type Output, type StepScope, type StepSetup, type StepState } from '../step.ts';
 import { storedValue, valueIn } from '../stored.ts';
 import { HeldKeys, WAITING_VALUES } from './held-keys.ts';
-import { NEXT, numberOfWaiting, putValue, WAITING, type WaitingValue, waitingValueIn } from './waiting.ts';
+import { firstValueOf, type GroupHead, headAfter, isGroupHead, putCursor, putInGroups } from './value-groups.ts';
+import { NEXT, numberOfWaiting, putValue, WAITING, type WaitingValue } from './waiting.ts';
 
 /** What an entry takes in memory besides its value. */
 const WAITING_BYTES = 400;
@@ -25,12 +27,14 @@ export class WaitingValues {
   readonly #step: string;
   readonly #waitAlone: WaitAlone | undefined;
   readonly #onWait: () => void;
-  readonly #queues: CacheKind<Queue> = { create: (state, cache) => new Queue(state, cache) };
+  readonly #queues: CacheKind<Queue>;
   /** Null until a value has failed. */
   #held: WeakMap<StepState, HeldKeys> | null = null;
 
   /** @param onWait  called when the value that was released last has to wait again */
   constructor({ name, context }: StepSetup, onWait = (): void => {}) {
+    const mayGroup = groupsGate(context);
+    this.#queues = { create: (state, cache) => new Queue(state, cache, mayGroup) };
     this.#step = name;
     this.#waitAlone = context.waitAlone;
     this.#onWait = onWait;
@@ -84,6 +88,7 @@ export class WaitingValues {
     const { state } = scope;
     if (this.dueMs(state) > Math.round(scope.watermarkMs)) return NOTHING;
     const value = this.#takeFirst(state);
+    if (isGroupHead(value)) this.#queueIn(state).follow(value);
     if (!this.heldIn(state)?.has(value.item.key))
       return [{ type: 'result', item: value.item, waitAlone: (error) => this.#keep(value, error, scope) }];
     this.#queueIn(state).store(value);
@@ -97,7 +102,7 @@ export class WaitingValues {
     const entry = held === null ? WAITING.storedAfter(state, null) : held.firstFree(WAITING_VALUES);
     if (entry === undefined || (queued !== undefined && goesBefore(queued, entry))) return this.#queueIn(state).shift();
     state.delete(WAITING.nameOf(entry.timeMs, entry.rest));
-    return waitingValueIn(entry);
+    return firstValueOf(state, entry);
   }
 
   /** @returns whether the value waits for its target */
@@ -132,22 +137,20 @@ function goesBefore({ timeMs, number }: WaitingValue, entry: TimedEntry): boolea
   return timeMs === entry.timeMs ? number < numberOfWaiting(entry) : timeMs < entry.timeMs;
 }
 
-interface Queued extends WaitingValue {
-  readonly bytes: number;
-}
-
-/** The values that are not in the table. Bound: the changes of a batch. */
+/** The new values that are not in the table, and the head of each group that the batch has opened. Bound: the changes of a batch. */
 class Queue implements Cached {
   /** By time, and then by number. */
-  readonly values: Queued[] = [];
+  readonly values: WaitingValue[] = [];
   readonly #state: StateStore;
   readonly #cache: BatchCache;
+  readonly #mayGroup: () => boolean;
   /** An undo leaves a gap, which does no harm. */
   #next: number;
 
-  constructor(state: StateStore, cache: BatchCache) {
+  constructor(state: StateStore, cache: BatchCache, mayGroup: () => boolean) {
     this.#state = state;
     this.#cache = cache;
+    this.#mayGroup = mayGroup;
     this.#next = Number(state.get(NEXT) ?? 0);
   }
 
@@ -156,11 +159,17 @@ class Queue implements Cached {
     this.#insert({ timeMs, number: this.#next++, item, bytes });
   }
 
+  /** Queues the value that follows this one in its group. */
+  follow(taken: GroupHead): void {
+    const next = headAfter(this.#state, taken);
+    if (next !== null) this.#insert(next);
+  }
+
   /** Only if it has a value. */
-  shift(): Queued {
+  shift(): WaitingValue {
     const { values } = this;
-    const first = values[0] as Queued;
-    this.#cache.onChange(() => values.unshift(first), -1, -first.bytes);
+    const first = values[0] as WaitingValue;
+    this.#cache.onChange(() => values.unshift(first), -1, -(first.bytes ?? 0));
     values.shift();
     return first;
   }
@@ -172,19 +181,27 @@ class Queue implements Cached {
   }
 
   flush(): void {
-    for (const value of this.values) putValue(this.#state, value);
-    if (this.values.length > 0) this.#keepNumbers();
+    const added: WaitingValue[] = [];
+    for (const value of this.values) {
+      if (isGroupHead(value)) putCursor(this.#state, value);
+      else added.push(value);
+    }
+    if (added.length === 0) return;
+    if (this.#mayGroup()) putInGroups(this.#state, added);
+    else for (const value of added) putValue(this.#state, value);
+    this.#keepNumbers();
   }
 
   #keepNumbers(): void {
     if (this.#next > Number(this.#state.get(NEXT) ?? 0)) this.#state.put(NEXT, this.#next);
   }
 
-  #insert(value: Queued): void {
+  #insert(value: WaitingValue): void {
     const { values } = this;
     const at = placeOf(value, values);
-    this.#cache.onChange(() => values.splice(at, 1), 1, value.bytes);
+    this.#cache.onChange(() => values.splice(at, 1), 1, value.bytes ?? 0);
     if (at === values.length) values.push(value);
+    else if (at === 0) values.unshift(value);
     else values.splice(at, 0, value);
   }
 }
