@@ -55,6 +55,7 @@ export { isMissing, keyAt, numberAt, partOf } from '../events/envelope/parts.ts'
 export { eventOfRecord, type OutgoingRecord, recordToWrite } from '../events/envelope/passed-record.ts';
 export { type DeliveredRecord, type PlainRecordInit, plainRecord, recordOf } from '../events/envelope/plain-record.ts';
 export { traceOf, withTraceOf } from '../events/envelope/trace-context.ts';
+export type { StreamChunk, StreamEnd, StreamHold } from '../events/key-streams/stream-reader.ts';
 export type { LabelSettings, Labels } from '../events/labels/labels.ts';
 export {
   EventClock,
@@ -75,7 +76,6 @@ export {
   type RequestOptions,
 } from '../events/results/reply.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';
-export type { StreamChunk, StreamEnd, StreamHold } from '../events/streams/stream-reader.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
 export { CompactedError, hasCode, isError, messageOf } from '../kit/errors.ts';
 export { EvictingBudget } from '../kit/evicting-budget.ts';

@@ -23,6 +23,12 @@ import '../events/shared/seams.ts';
 
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
 export type { EraseOptions, EraseResult, KeysToErase, NotErased } from '../../core/events/erase/erase-plan.ts';
+export type {
+  StreamChunk,
+  StreamEnd,
+  StreamOptions,
+  WholeStreamOptions,
+} from '../../core/events/key-streams/stream-reader.ts';
 export type { LabelFilter, Labels } from '../../core/events/labels/labels.ts';
 export type { ReprocessOptions, ReprocessReport } from '../../core/events/reprocess/report.ts';
 export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
@@ -36,12 +42,6 @@ export type { KeyChange } from '../../core/events/state/key-record.ts';
 export type { SetStateOptions } from '../../core/events/state/set-state.ts';
 export type { CountOptions, KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
 export type { StateUpdate, StateUpdatesOptions } from '../../core/events/state/state-updates.ts';
-export type {
-  StreamChunk,
-  StreamEnd,
-  StreamOptions,
-  WholeStreamOptions,
-} from '../../core/events/streams/stream-reader.ts';
 export type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 export {
   type DataOf,
@@ -79,9 +79,9 @@ export type {
   TasksStatus,
 } from '../pipelines/base/pipeline-status.ts';
 export type { RedriveOptions, RedriveReport } from '../pipelines/event-path/dead-letters/redrive.ts';
+export type { PauseOptions } from '../pipelines/lifecycle/pauses.ts';
 export type { TimelineOptions } from '../pipelines/operations/keys/timelines.ts';
 export type { Pipelines, ReleaseOptions } from '../pipelines/pipelines.ts';
-export type { PauseOptions } from '../pipelines/running/lifecycle/pauses.ts';
 export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './assembly/runtime.ts';
 export type { LockWaitOptions } from './calls/coordination/coordinated-operations.ts';
 export type { Member } from './calls/coordination/coordinator.ts';

@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { StreamItem } from '#core/events/streams/stream-reader.js';
+import type { StreamItem } from '#core/events/key-streams/stream-reader.js';
 import { type Params, stream, wordsOf } from './api.js';
 import { PhaseBadge } from './run-phases.js';
 import { Problem } from './widgets.js';

@@ -59,20 +59,20 @@ import { observeFeed, observeWithPositions } from './base/topics/observe.ts';
 import type { Topic } from './base/topics/topic.ts';
 import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
 import type { ReleaseMode } from './event-path/executor.ts';
+import { type Admission, admitted, NO_CATALOG } from './lifecycle/catalog-access.ts';
+import { Lifecycle } from './lifecycle/lifecycle.ts';
+import { sourceWaits } from './lifecycle/make-pipeline.ts';
+import { needsChangeLog } from './lifecycle/open-topics.ts';
+import type { MapIndex, PauseOptions } from './lifecycle/pauses.ts';
+import { type RunningOptions, RunningPipelines } from './lifecycle/running-pipelines.ts';
+import type { Statuses } from './lifecycle/statuses.ts';
+import { windDown } from './lifecycle/wind-down.ts';
 import type { KeyOperations } from './operations/keys/key-operations.ts';
 import type { TimelineOptions } from './operations/keys/timelines.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
-import { InputsTopic } from './running/inputs/inputs-topic.ts';
-import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
-import { Lifecycle } from './running/lifecycle/lifecycle.ts';
-import { sourceWaits } from './running/lifecycle/make-pipeline.ts';
-import { needsChangeLog } from './running/lifecycle/open-topics.ts';
-import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
-import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
-import type { Statuses } from './running/lifecycle/statuses.ts';
-import { windDown } from './running/lifecycle/wind-down.ts';
+import { InputsTopic } from './streams/inputs/inputs-topic.ts';
 
 interface PipelinesOptions extends RunningOptions, MaintenanceOptions {
   /** Called when everything is ready, right before events flow. Default: does nothing. */

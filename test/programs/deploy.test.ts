@@ -12,7 +12,7 @@ import { variableOf } from '../../runtime/app/config/environment.ts';
 import { STOP_MS_MAX } from '../../runtime/app/data/continuous-backup/continuous-backup.ts';
 import { ENSEMBLE_SETTINGS } from '../../runtime/ensemble/replica/ensemble-config.ts';
 import { PLUGIN_DEADLINES_MS } from '../../runtime/pipelines/base/plugins/plugin-loader.ts';
-import { DRAIN_TIMEOUT_MS } from '../../runtime/pipelines/running/lifecycle/lifecycle.ts';
+import { DRAIN_TIMEOUT_MS } from '../../runtime/pipelines/lifecycle/lifecycle.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { statusOf } from '../support/http-status.ts';
 import { assert, suite } from '../support/suite.ts';

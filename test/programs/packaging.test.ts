@@ -152,7 +152,7 @@ const UNUSED = [
   'runtime/client/recipes/',
   'runtime/events/kafka-api/',
   'runtime/events/registry/',
-  'runtime/pipelines/event-path/operators/',
+  'runtime/pipelines/streams/operators/',
   'runtime/pipelines/event-path/source/',
   'runtime/pipelines/operations/reload/',
   'runtime/testing/',

@@ -5,7 +5,7 @@ import type { ClientRequest } from 'node:http';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import { defineApp, joinRuntime } from '../../runtime/app/index.ts';
 import { testTopology } from '../../runtime/app/testing.ts';
-import { UnhandledEvents } from '../../runtime/pipelines/key-features/unhandled/unhandled-events.ts';
+import { UnhandledEvents } from '../../runtime/pipelines/keys/unhandled/unhandled-events.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { join } from 'node:path';
-import type { StreamChunk } from '../../core/events/streams/stream-reader.ts';
+import type { StreamChunk } from '../../core/events/key-streams/stream-reader.ts';
 import { defineHandler } from '../../core/hooks/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { collect } from '../support/collect.ts';

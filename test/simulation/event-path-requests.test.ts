@@ -5,8 +5,8 @@
  */
 
 import type { Subscription } from 'rxjs';
+import type { StreamChunk } from '../../core/events/key-streams/stream-reader.ts';
 import { NonRetryableError } from '../../core/events/results/failure.ts';
-import type { StreamChunk } from '../../core/events/streams/stream-reader.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Clock, TaskHandler } from '../../core/hooks/steps.ts';
 import type { TaskContext, TaskOutcome } from '../../core/hooks/tasks.ts';

@@ -58,19 +58,22 @@ function events(folder: string, below: readonly string[]): ImportRule {
 
 /** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics disk groups kafka log move schemas registry
-  store labels tenants tasks state entries streams results task-requests operators progress scheduling timeline plan time notices reprocess erase`.split(
+  store labels tenants tasks state entries key-streams results task-requests operators progress scheduling timeline plan time notices reprocess erase`.split(
   /\s+/,
 );
+/** `*` stands for the files that lie directly in the group's folder. */
 const PIPELINE_FOLDERS = grouped({
   base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
   'event-path':
-    'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts calls operators',
-  'key-features':
-    'cancels.ts key-entries.ts kept-records.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts failed-runs.ts keep-times.ts expiry run-engine.ts',
-  running: 'sink growth requests.ts feeders inputs threads worker-side lifecycle',
+    'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts',
+  keys: '* unhandled key-streams',
+  tasks: '* tenants requests',
+  runs: 'decisions failed-runs.ts keep-times.ts expiry run-engine.ts',
+  sink: '*',
+  streams: 'tables calls operators growth feeders inputs threads worker-side',
+  lifecycle: '*',
   operations: 'reload reprocess notices keys time maintenance',
 });
-/** `*` stands for the files that lie directly in the group's folder. */
 const APP_FOLDERS = grouped({
   config: 'access zoo-cfg * live',
   data: 'directory backup continuous-backup',

@@ -9,8 +9,8 @@ import type { Clock, Propagator, Subscription, TaskHandler } from '../../core/ho
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import type { PipelineStatus } from '../../runtime/pipelines/base/pipeline-status.ts';
 import type { RestoredBackup } from '../../runtime/pipelines/event-path/crashes/backup-wait.ts';
-import type { EagerSeams } from '../../runtime/pipelines/key-features/tasks/eager-starts.ts';
 import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
+import type { EagerSeams } from '../../runtime/pipelines/tasks/eager-starts.ts';
 import { MapZnodes } from '../../runtime/testing/map-znodes.ts';
 import { MemoryEventLog } from '../../runtime/testing/memory-event-log.ts';
 import { ModelSubscription } from '../../runtime/testing/model-topic.ts';

@@ -1,7 +1,7 @@
 /** Counts what reads cost the worker in this thread: the runs that it reads, and the statuses of pipelines that it builds. */
 
 import { KeyStates } from '../../runtime/pipelines/base/state/key-states.ts';
-import { Pipeline } from '../../runtime/pipelines/running/lifecycle/pipeline.ts';
+import { Pipeline } from '../../runtime/pipelines/lifecycle/pipeline.ts';
 
 /** Call it before the app starts, and `restore` at the end. */
 export function countReads() {

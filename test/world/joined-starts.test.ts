@@ -139,7 +139,7 @@ t('a partition that refuses its starts fails no other, and each error lists only
 
 t('the result of a new key needs no preview, but that of a key with more events or an earlier job does', () =>
   play(async (thread) => {
-    const unhandled = methodsOf(thread, 'pipelines/key-features/unhandled/unhandled-events', 'UnhandledEvents');
+    const unhandled = methodsOf(thread, 'pipelines/keys/unhandled/unhandled-events', 'UnhandledEvents');
     const previews = counterOf(unhandled, ['readNow', 'read']);
     const { app, mails } = await startApp(thread);
     const run = async (data: number, key: string) => await mails.result((await mails.start(data, { key })).key);

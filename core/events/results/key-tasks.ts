@@ -1,8 +1,8 @@
 /** A key's tasks as programs see them, one page at a time, and as an export has them. */
 
+import { keptChunks } from '../key-streams/stream-notes.ts';
 import type { KeyStore } from '../state/key-store.ts';
 import { keyNoteRange } from '../state/record-format.ts';
-import { keptChunks } from '../streams/stream-notes.ts';
 import { endIn, isOpen, type StoredTask, TASK_VALUE_MAX, taskIn, valueIn, valueNameOf } from '../tasks/task-record.ts';
 
 /** A page ends after so many characters, so that it fits into one response. */

@@ -8,8 +8,8 @@
  * The owner also removes the note if the task has ended meanwhile, or if the calling process has stopped renewing its sign of life.
  */
 
+import type { ChunkPosition } from '../key-streams/stream-notes.ts';
 import { NEVER, type StoreRecord } from '../state/record-format.ts';
-import type { ChunkPosition } from '../streams/stream-notes.ts';
 import type { StoredTask } from '../tasks/task-record.ts';
 import type { AttemptEnd } from './task-retry.ts';
 

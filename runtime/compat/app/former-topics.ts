@@ -8,7 +8,7 @@ import { flowOf } from '../../../core/events/plan/config-shape.ts';
 import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
 import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { Pipelines } from '../../pipelines/pipelines.ts';
-import type { InputsTopic } from '../../pipelines/running/inputs/inputs-topic.ts';
+import type { InputsTopic } from '../../pipelines/streams/inputs/inputs-topic.ts';
 
 /** Whether it is such a topic, and nothing has asked for its events. */
 export function storesNothing(pipelines: Pipelines, topic: string): boolean {
@@ -34,7 +34,7 @@ export async function growsNothing(pipelines: Pipelines | null, topic: string): 
   if (!pipelines.isUnstored(topic)) return storesNothing(pipelines, topic);
   const steps = pipelines.declared.flatMap((one) => (one.topic === topic ? one.operators : []));
   if (!steps.some((step) => flowOf(step).isHeld)) return true;
-  const { MERGES } = await import('../../pipelines/running/growth/obstacles.ts');
+  const { MERGES } = await import('../../pipelines/streams/growth/obstacles.ts');
   throw new RangeError(`topic ${topic} cannot grow: its definition ${MERGES}`);
 }
 

@@ -12,11 +12,11 @@ import { splitTableName, tableNameOf } from '../../../core/kit/table-names.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../pipelines/base/pipeline-status.ts';
 import type { KeptTable } from '../../pipelines/base/state/kept-table.ts';
 import type { KeyStates } from '../../pipelines/base/state/key-states.ts';
+import type { RunningPipelines } from '../../pipelines/lifecycle/running-pipelines.ts';
+import { Statuses } from '../../pipelines/lifecycle/statuses.ts';
 import type { CatchUpOptions, Offsets } from '../../pipelines/operations/keys/catch-up.ts';
 import { KeyOperations } from '../../pipelines/operations/keys/key-operations.ts';
 import type { TimelineOptions } from '../../pipelines/operations/keys/timelines.ts';
-import type { RunningPipelines } from '../../pipelines/running/lifecycle/running-pipelines.ts';
-import { Statuses } from '../../pipelines/running/lifecycle/statuses.ts';
 import type { KeepHandlers } from './keep-handlers.ts';
 
 export class KeysWithKeepNames extends KeyOperations {

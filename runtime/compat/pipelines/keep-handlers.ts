@@ -11,8 +11,8 @@ import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { DeadLetters } from '../../pipelines/event-path/dead-letters/dead-letters.ts';
-import type { PipelineServices } from '../../pipelines/running/lifecycle/make-pipeline.ts';
-import { Pipeline } from '../../pipelines/running/lifecycle/pipeline.ts';
+import type { PipelineServices } from '../../pipelines/lifecycle/make-pipeline.ts';
+import { Pipeline } from '../../pipelines/lifecycle/pipeline.ts';
 
 interface Running {
   readonly config: { readonly pipelines: readonly PipelineConfig[] };

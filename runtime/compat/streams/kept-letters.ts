@@ -11,7 +11,7 @@ import { deleteLeftovers, ownTopicsOf } from '../../app/services/catalog/leftove
 import { changeMoves } from '../../events/move/stored-moves.ts';
 import type { TopicEvents } from '../../pipelines/base/effects/transaction.ts';
 import { DeadLetters } from '../../pipelines/event-path/dead-letters/dead-letters.ts';
-import { lettersTopicOf } from '../../pipelines/running/lifecycle/make-pipeline.ts';
+import { lettersTopicOf } from '../../pipelines/lifecycle/make-pipeline.ts';
 import { leftEventsIn } from './left-events.ts';
 import { oldKeepEntryOf } from './old-keep.ts';
 import type { Conversion, ConversionStep, StoredDefinition } from './step.ts';

@@ -43,7 +43,7 @@ import { erasedKeyHash } from '../../events/shared/erased-key-hash.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { takeTurn } from '../../kit/take-turn.ts';
 import { PipelineStore } from '../../pipelines/base/state/pipeline-store.ts';
-import { partitionsOf } from '../../pipelines/running/lifecycle/open-topics.ts';
+import { partitionsOf } from '../../pipelines/lifecycle/open-topics.ts';
 import { deleteOldKeep, KeepLetters, readLeft } from './kept-letters.ts';
 import { oldKeepEntryOf, storeOptionsOf } from './old-keep.ts';
 import type { Conversion, ConversionStep } from './step.ts';

@@ -15,7 +15,7 @@ import { KeyStates } from '../../pipelines/base/state/key-states.ts';
 import { PipelineStore } from '../../pipelines/base/state/pipeline-store.ts';
 import { StateTopic } from '../../pipelines/base/state/state-topic.ts';
 import { removePipelineStores } from '../../pipelines/base/state/store-folders.ts';
-import { ownTopic } from '../../pipelines/running/lifecycle/services.ts';
+import { ownTopic } from '../../pipelines/lifecycle/services.ts';
 import type { StoredDefinition } from './step.ts';
 
 /** Undefined if there is nothing to convert. A definition that has lost its `keep` leaves that pipeline behind, as any other. */

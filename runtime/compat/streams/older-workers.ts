@@ -12,7 +12,7 @@ import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { updateJson } from '../../events/shared/znodes.ts';
 import { RELEASED } from '../../events/topics/groups/previous-owners.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
-import { ROUNDS_PATH } from '../../pipelines/running/lifecycle/rounds.ts';
+import { ROUNDS_PATH } from '../../pipelines/lifecycle/rounds.ts';
 import { guardedFormatOf, guardNameOf, guardOf, withHiddenNames } from '../app/guarded-names.ts';
 import { tooOld } from '../app/older-peers.ts';
 import type { FormatRequest } from '../app/raise-format.ts';

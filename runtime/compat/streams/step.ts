@@ -8,7 +8,7 @@ import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import type { CheckedPipeline } from '../../pipelines/base/config/check-pipelines.ts';
 import type { TopicEvents } from '../../pipelines/base/effects/transaction.ts';
 import type { PipelineStore } from '../../pipelines/base/state/pipeline-store.ts';
-import type { PipelineServices } from '../../pipelines/running/lifecycle/make-pipeline.ts';
+import type { PipelineServices } from '../../pipelines/lifecycle/make-pipeline.ts';
 
 /** A definition of the running configuration, and the way to its data. */
 export interface StoredDefinition {

@@ -28,7 +28,7 @@ import {
 } from '../../../events/topics/consume/consumer-options.ts';
 import { followTopic } from '../../../events/topics/consume/topic-follow.ts';
 import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
-import { hasCalls } from '../../../pipelines/running/lifecycle/end-pipelines.ts';
+import { hasCalls } from '../../../pipelines/lifecycle/end-pipelines.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import {
   type DeliveriesPiece,

@@ -13,6 +13,12 @@ import {
   type EraseResult,
   type KeysToErase,
 } from '../../../../core/events/erase/erase-plan.ts';
+import type {
+  StreamChunk,
+  StreamEnd,
+  StreamOptions,
+  WholeStreamOptions,
+} from '../../../../core/events/key-streams/stream-reader.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
 import { advanceMsOf } from '../../../../core/events/reprocess/advance.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
@@ -29,12 +35,6 @@ import {
   type StatesOptions,
 } from '../../../../core/events/state/state-pages.ts';
 import type { StateUpdate, StateUpdatesOptions } from '../../../../core/events/state/state-updates.ts';
-import type {
-  StreamChunk,
-  StreamEnd,
-  StreamOptions,
-  WholeStreamOptions,
-} from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { type HistoryRef, type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
@@ -45,8 +45,8 @@ import { filter, takeWhile } from '../../../kit/rxjs.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import { listStates } from '../../../pipelines/base/state/list-states.ts';
 import type { RedriveOptions } from '../../../pipelines/event-path/dead-letters/redrive.ts';
+import type { MapIndex, PauseOptions } from '../../../pipelines/lifecycle/pauses.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
-import type { MapIndex, PauseOptions } from '../../../pipelines/running/lifecycle/pauses.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import { boundsToSend, type HistoryOptions } from './history-options.ts';
 import { stateUpdatesOf } from './state-updates.ts';

@@ -10,7 +10,7 @@ import {
   type StreamEnd,
   type StreamHold,
   type StreamItem,
-} from '../../../../core/events/streams/stream-reader.ts';
+} from '../../../../core/events/key-streams/stream-reader.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
 import { isShuttingDown } from '../../services/signals/stop-signals.ts';

@@ -27,8 +27,8 @@ import { readerOf as workflowReaderOf } from '../../../../plugins/workflow/reade
 import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
+import { PAUSED_PATH } from '../../../pipelines/lifecycle/pauses.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
-import { PAUSED_PATH } from '../../../pipelines/running/lifecycle/pauses.ts';
 import { findAbsent } from './absent-pipelines.ts';
 import { readCatalog } from './catalog-znodes.ts';
 import { readUnsettled } from './leftovers.ts';

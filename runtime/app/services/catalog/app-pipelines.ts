@@ -6,8 +6,8 @@ import { fieldOf, handlerPipelineOf } from '../../../../core/events/plan/config-
 import { type PoolFacts, type Replier, readersOf } from '../../../../core/events/plan/pools.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import type { DescribedFeeders, LiveFeeders } from '../../../pipelines/running/feeders/host.ts';
-import type { PoolAccess, RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
+import type { PoolAccess, RequestRedrive } from '../../../pipelines/lifecycle/catalog-access.ts';
+import type { DescribedFeeders, LiveFeeders } from '../../../pipelines/streams/feeders/host.ts';
 import { ConfigHistory } from '../../config/live/config-history.ts';
 import { livePipelines } from './absent-pipelines.ts';
 import { type AwaitedTopics, listAwaited } from './awaited-topics.ts';

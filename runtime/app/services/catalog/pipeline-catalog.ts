@@ -47,15 +47,15 @@ import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { type Config, withStoredNames } from '../../../pipelines/base/config/pipeline-config.ts';
-import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import {
   ADMITTED,
   type Admission,
   type CatalogAccess,
   type Converter,
-} from '../../../pipelines/running/lifecycle/catalog-access.ts';
-import { Pauses } from '../../../pipelines/running/lifecycle/pauses.ts';
-import type { RunningPipelines } from '../../../pipelines/running/lifecycle/running-pipelines.ts';
+} from '../../../pipelines/lifecycle/catalog-access.ts';
+import { Pauses } from '../../../pipelines/lifecycle/pauses.ts';
+import type { RunningPipelines } from '../../../pipelines/lifecycle/running-pipelines.ts';
+import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { type ConfigSections, isEntryOf } from '../../config/live/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../../config/live/config-history.ts';
 import { storeDirectoryOf } from '../../data/directory/data-directories.ts';

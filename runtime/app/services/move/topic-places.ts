@@ -25,10 +25,10 @@ import type { EventLog } from '../../../events/topics/event-log.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
+import { DRAIN_TIMEOUT_MS } from '../../../pipelines/lifecycle/lifecycle.ts';
 import type { Readers } from '../../../pipelines/operations/maintenance/grow.ts';
 import type { HoldOptions } from '../../../pipelines/operations/maintenance/maintenance.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
-import { DRAIN_TIMEOUT_MS } from '../../../pipelines/running/lifecycle/lifecycle.ts';
 
 const NAMED_MAX = 5;
 

@@ -20,6 +20,7 @@ import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import type { InspectedState, InspectRequest } from '../../../pipelines/base/handler/handler-runner.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
+import type { RequestRedrive } from '../../../pipelines/lifecycle/catalog-access.ts';
 import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
@@ -33,9 +34,8 @@ import {
   type WritePause,
 } from '../../../pipelines/operations/reprocess/other-processes.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
-import type { FeederRequest } from '../../../pipelines/running/feeders/feeder-reports.ts';
-import type { DescribedFeeders } from '../../../pipelines/running/feeders/host.ts';
-import type { RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
+import type { FeederRequest } from '../../../pipelines/streams/feeders/feeder-reports.ts';
+import type { DescribedFeeders } from '../../../pipelines/streams/feeders/host.ts';
 import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';

@@ -13,7 +13,7 @@ import type { Client } from '../../../client/client.ts';
 import type { Hold } from '../../../client/recipes/hold.ts';
 import { LeaderLatch } from '../../../client/recipes/leader-latch.ts';
 import type { GeneratorLease } from '../../../pipelines/base/config/sharing.ts';
-import type { Lifecycle } from '../../../pipelines/running/lifecycle/lifecycle.ts';
+import type { Lifecycle } from '../../../pipelines/lifecycle/lifecycle.ts';
 
 export const ELECTIONS_PATH = '/threadkeeper/generators';
 

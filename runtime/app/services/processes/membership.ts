@@ -15,7 +15,7 @@ import { persist } from '../../../client/recipes/persist.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
 import { idleTimer, within } from '../../../kit/race-abort.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
-import type { Lifecycle } from '../../../pipelines/running/lifecycle/lifecycle.ts';
+import type { Lifecycle } from '../../../pipelines/lifecycle/lifecycle.ts';
 import {
   hasEnded,
   type OwnFacts,

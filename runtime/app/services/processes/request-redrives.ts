@@ -1,7 +1,7 @@
 /** Asks another pool to redrive the dead letters of a task's requests (E330). Only a process that runs their pipeline can do that. */
 
 import { withAnySignal } from '../../../kit/shared-abort.ts';
-import type { RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
+import type { RequestRedrive } from '../../../pipelines/lifecycle/catalog-access.ts';
 import type { ProcessCalls } from './process-calls.ts';
 
 /** The ids must fit into a message between processes. */

@@ -1,4 +1,4 @@
-/** What a handler's thread reads of a key through the main thread. key-features/key-entries.ts has the data. */
+/** What a handler's thread reads of a key through the main thread. keys/key-entries.ts has the data. */
 
 import type { EntriesOptions, Entry } from '../../../../core/events/entries/entries.ts';
 import type { EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';

@@ -6,9 +6,9 @@
  * share a few commits per second (E373).
  */
 
+import type { ChunkPosition } from '../../../../core/events/key-streams/stream-notes.ts';
 import { RefusedError } from '../../../../core/events/results/failure.ts';
 import { taskValueText } from '../../../../core/events/results/task-changes.ts';
-import type { ChunkPosition } from '../../../../core/events/streams/stream-notes.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { StartTimer } from '../../../events/shared/seams.ts';

@@ -10,6 +10,7 @@ import { type StateView, shownState, viewedKeyOf } from '../../../../core/events
 import { type EntriesRange, type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { viewedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { copyData } from '../../../../core/events/envelope/data-copy.ts';
+import { keyOfStreamRecord } from '../../../../core/events/key-streams/stream-notes.ts';
 import type { KeyFilter } from '../../../../core/events/labels/label-index.ts';
 import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
@@ -30,7 +31,6 @@ import {
 } from '../../../../core/events/state/state-pages.ts';
 import type { StatesItem } from '../../../../core/events/state/state-updates.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
-import { keyOfStreamRecord } from '../../../../core/events/streams/stream-notes.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { type OnPosition, PositionCounter, SharedFeeds } from '../../../kit/shared-feeds.ts';

@@ -13,6 +13,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { oldEntriesIn, startsGeneration } from '../../../../core/events/entries/stored-entries.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
+import { batchesExpiringWith } from '../../../../core/events/key-streams/stream-notes.ts';
 import { PROBLEM_LABEL } from '../../../../core/events/labels/labels.ts';
 import { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
 import { PendingEvent, StatusCounts } from '../../../../core/events/scheduling/pending-event.ts';
@@ -37,7 +38,6 @@ import {
   type WaitingEntry,
 } from '../../../../core/events/state/record-format.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
-import { batchesExpiringWith } from '../../../../core/events/streams/stream-notes.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { instantOf, type Seams } from '../../../events/shared/seams.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';

@@ -4,8 +4,8 @@ import { backoffMs } from '../../../../core/kit/retry.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
-import { hasBacklog } from '../../key-features/unhandled/stored-backlog.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { hasBacklog } from '../../keys/unhandled/stored-backlog.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 /** Another process waits a little longer for a reply, and then asks again. */

@@ -3,8 +3,8 @@
 import type { Decided, DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { countNotesOf } from '../../../../core/events/scheduling/decision.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import type { Sink } from '../../running/sink/sink.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import type { Sink } from '../../sink/sink.ts';
 
 /** It continues with the next sink after a reload, which may also rename the pipeline. */
 export async function commandRuns(

@@ -1,7 +1,7 @@
 /** Which process owns a key's partition. The znode of its offset names that process before it reads an event (E17). */
 
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import type { Sink } from '../../running/sink/sink.ts';
+import type { Sink } from '../../sink/sink.ts';
 
 /** @returns the id of a process. Null during a handover, and if the propagator does not tell */
 export function ownerOfKey(sink: Sink, key: string): Promise<string | null> {

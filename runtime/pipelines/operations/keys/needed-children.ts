@@ -2,8 +2,8 @@
 
 import type { RunOrigin } from '../../../../core/events/entries/run-kind.ts';
 import { committedKey } from '../../../../core/events/entries/viewed-key.ts';
-import { peersOf } from '../../running/lifecycle/make-requests.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { peersOf } from '../../lifecycle/make-requests.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 
 const PARENTS_MAX = 100;
 

@@ -21,11 +21,11 @@ import { Observable } from '../../../kit/rxjs.ts';
 import { onAnyAbort } from '../../../kit/shared-abort.ts';
 import type { OnPosition } from '../../../kit/shared-feeds.ts';
 import type { Comparison, KeyStates, Touch } from '../../base/state/key-states.ts';
-import type { Whole } from '../../key-features/streams/follow-stream.ts';
-import { runningKeysOf } from '../../key-features/tasks/task-stage.ts';
-import type { UnreadEvents } from '../../key-features/unhandled/unhandled-events.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import type { Sink } from '../../running/sink/sink.ts';
+import type { Whole } from '../../keys/key-streams/follow-stream.ts';
+import type { UnreadEvents } from '../../keys/unhandled/unhandled-events.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import type { Sink } from '../../sink/sink.ts';
+import { runningKeysOf } from '../../tasks/task-stage.ts';
 import { type Activity, RunLists } from './run-lists.ts';
 
 /** Another process can finish an event without a record, so a wait for that looks again this often. */

@@ -14,7 +14,7 @@ import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import type { Offsets } from './catch-up.ts';
 import { NeededChildren } from './needed-children.ts';
 

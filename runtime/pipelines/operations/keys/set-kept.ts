@@ -7,7 +7,7 @@ import { storedKeyOf } from '../../../../core/events/state/kept-values.ts';
 import { SET_EVENT, type StateChange, setEventOf } from '../../../../core/events/state/set-state.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { roomCheckOf } from '../../event-path/commit/key-records.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 
 /** A partition that moves causes one refusal. */
 const TRIES = 3;

@@ -14,7 +14,7 @@ import {
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
 import type { TimelineClock } from '../../event-path/timeline-writer.ts';
-import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
+import type { Pipeline } from '../../lifecycle/pipeline.ts';
 
 export const TIMELINE_LIMIT_MAX = 1000;
 

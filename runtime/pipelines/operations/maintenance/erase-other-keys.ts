@@ -5,7 +5,7 @@ import type { EraseRule } from '../../../../core/events/erase/erased-records.ts'
 import { leftUnderOtherKeys, usesOtherKeys } from '../../../../core/events/erase/other-keys.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
-import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
+import type { PipelineServices } from '../../lifecycle/make-pipeline.ts';
 
 interface Parts {
   readonly local: {

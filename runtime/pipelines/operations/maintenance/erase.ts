@@ -37,10 +37,10 @@ import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { ownTopicPath } from '../../base/topics/own-topic.ts';
 import type { Topic } from '../../base/topics/topic.ts';
-import type { CatalogAccess } from '../../running/lifecycle/catalog-access.ts';
-import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
-import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
-import type { Sink } from '../../running/sink/sink.ts';
+import type { CatalogAccess } from '../../lifecycle/catalog-access.ts';
+import type { PipelineServices } from '../../lifecycle/make-pipeline.ts';
+import type { Pipeline } from '../../lifecycle/pipeline.ts';
+import type { Sink } from '../../sink/sink.ts';
 import { eraseEmptied, leftUnderKeys } from './erase-other-keys.ts';
 
 export interface EraseIntent extends SelectedKeys {

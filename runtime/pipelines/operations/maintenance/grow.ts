@@ -6,8 +6,8 @@ import { replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { updateJson } from '../../../events/shared/znodes.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import type { BaseServices } from '../../running/lifecycle/services.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import type { BaseServices } from '../../lifecycle/services.ts';
 import type { OtherProcesses, WritePause } from '../reprocess/other-processes.ts';
 import { type TopicGrowth, withStateMoves } from './state-moves.ts';
 import { PAUSE_MS_MAX, pauseOwnWrites } from './write-pause.ts';

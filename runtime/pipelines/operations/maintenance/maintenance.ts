@@ -22,11 +22,11 @@ import {
   type RedriveReport,
   redrive,
 } from '../../event-path/dead-letters/redrive.ts';
-import { DRAIN_TIMEOUT_MS, type Lifecycle } from '../../running/lifecycle/lifecycle.ts';
-import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
-import { roundsIn, type StoredRounds } from '../../running/lifecycle/rounds.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import { logsFor, writerOf } from '../../running/lifecycle/services.ts';
+import { DRAIN_TIMEOUT_MS, type Lifecycle } from '../../lifecycle/lifecycle.ts';
+import type { Pipeline } from '../../lifecycle/pipeline.ts';
+import { roundsIn, type StoredRounds } from '../../lifecycle/rounds.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import { logsFor, writerOf } from '../../lifecycle/services.ts';
 import { MissingStarts } from '../notices/missing-starts.ts';
 import { QuietWatch } from '../notices/quiet-watch.ts';
 import { ReprocessProgress } from '../notices/reprocess-progress.ts';

@@ -3,8 +3,8 @@
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import { FormatGate, SPLIT_FEATURE } from '../../base/state/format-gate.ts';
-import { needsChangeLog, partitionsOf } from '../../running/lifecycle/open-topics.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { needsChangeLog, partitionsOf } from '../../lifecycle/open-topics.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 
 export interface SplitTopic {
   readonly topic: string;

@@ -6,7 +6,7 @@
 import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { fieldOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { keepsState } from '../reprocess/consequences.ts';
 
 const NEW_FOR_MS = 86_400_000;

@@ -10,9 +10,9 @@ import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
-import { finishedPartitions } from '../../running/feeders/feeder-reports.ts';
-import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { Pipeline } from '../../lifecycle/pipeline.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import { finishedPartitions } from '../../streams/feeders/feeder-reports.ts';
 
 /** What is read again of one topic, by partition. */
 interface Span {

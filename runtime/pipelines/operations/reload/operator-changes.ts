@@ -6,8 +6,8 @@ import { type PlanStep, withoutCode } from '../../../../core/events/plan/plan.ts
 import { isStored, type StepChanges, stepChanges } from '../../../../core/events/plan/step-changes.ts';
 import { describeChange } from '../../../../core/hooks/state-definition.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
-import { needsChangeLog } from '../../running/lifecycle/open-topics.ts';
-import type { BaseServices } from '../../running/lifecycle/services.ts';
+import { needsChangeLog } from '../../lifecycle/open-topics.ts';
+import type { BaseServices } from '../../lifecycle/services.ts';
 
 type Services = Pick<BaseServices, 'topics'>;
 

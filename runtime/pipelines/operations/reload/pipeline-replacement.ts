@@ -16,7 +16,6 @@ import type { PipelineChange, Stage } from '../../../../core/events/plan/plan.ts
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
-import type { OperatorStates } from '../../base/state/operator-states.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { LettersTopic } from '../../event-path/dead-letters/dead-letters.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
@@ -26,9 +25,10 @@ import {
   lettersTopicOf,
   makeStages,
   type PipelineServices,
-} from '../../running/lifecycle/make-pipeline.ts';
-import type { Pipeline, Stages } from '../../running/lifecycle/pipeline.ts';
-import { logsFor } from '../../running/lifecycle/services.ts';
+} from '../../lifecycle/make-pipeline.ts';
+import type { Pipeline, Stages } from '../../lifecycle/pipeline.ts';
+import { logsFor } from '../../lifecycle/services.ts';
+import type { OperatorStates } from '../../streams/tables/operator-states.ts';
 import { isSameChain, lostState } from './operator-changes.ts';
 
 interface ReplacementOptions {

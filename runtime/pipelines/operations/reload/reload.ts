@@ -24,10 +24,10 @@ import {
 } from '../../base/config/check-pipelines.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
 import { schemasOf } from '../../base/schemas/schemas.ts';
-import { admitted } from '../../running/lifecycle/catalog-access.ts';
-import { emptyPipeline, type PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
-import { contextOfTopic, openTopics } from '../../running/lifecycle/open-topics.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { admitted } from '../../lifecycle/catalog-access.ts';
+import { emptyPipeline, type PipelineServices } from '../../lifecycle/make-pipeline.ts';
+import { contextOfTopic, openTopics } from '../../lifecycle/open-topics.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { PipelineReplacement } from './pipeline-replacement.ts';
 import { changeableOf, editedPlugins, usesOf } from './plan-reload.ts';
 

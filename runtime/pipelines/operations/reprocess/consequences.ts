@@ -6,7 +6,7 @@ import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 
 type Parts = readonly CheckedPipeline[];
 /** It may belong to another pool. */

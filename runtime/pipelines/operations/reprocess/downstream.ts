@@ -4,7 +4,7 @@ import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/me
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { type LaterPipelines, laterPipelines, type Stage } from '../../../../core/events/reprocess/later-pipelines.ts';
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { keepsState } from './consequences.ts';
 
 /** @param starts  the topics that the pipeline reads again @throws RangeError with the reason for a refusal */

@@ -7,7 +7,7 @@ import { emitIdOf } from '../../../../core/events/envelope/emit-id.ts';
 import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { Topic } from '../../base/topics/topic.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 
 const SAMPLE = { partitions: 4, offsets: 200, withinMs: 10_000 };
 const SOURCE_PREFIX = '/pipelines/';

@@ -6,7 +6,7 @@ import { growthsIn, growthsPath } from '../../../../core/events/groups/growths.t
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import { retry } from '../../../kit/retry.ts';
-import type { BaseServices } from '../../running/lifecycle/services.ts';
+import type { BaseServices } from '../../lifecycle/services.ts';
 
 export interface Growths {
   /** Oldest first. */

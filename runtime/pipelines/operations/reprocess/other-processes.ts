@@ -1,7 +1,7 @@
 /** What a reprocess, an advance or a growth asks of the other processes that share its pipelines. They get these requests, so only add members. */
 
 import type { DueCount } from '../../../../core/events/reprocess/advance.ts';
-import type { Closing } from '../../event-path/operators/time-orders.ts';
+import type { Closing } from '../../streams/operators/time-orders.ts';
 
 export interface StopRequest {
   readonly pipeline: string;

@@ -3,7 +3,7 @@
 import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
 import { upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import type { OtherProcesses } from './other-processes.ts';
 
 const LOOK_MS = 50;

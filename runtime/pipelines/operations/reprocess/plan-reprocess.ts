@@ -6,7 +6,7 @@ import type { LaterPipelines } from '../../../../core/events/reprocess/later-pip
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import {
   countLateWarning,
   type Downstream,

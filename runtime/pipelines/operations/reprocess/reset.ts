@@ -21,9 +21,9 @@ import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
-import type { FoundPosition } from '../../running/inputs/stored-position.ts';
-import { ROUNDS_PATH, type Rounds, type StoredRound } from '../../running/lifecycle/rounds.ts';
-import type { BaseServices, WriterServices } from '../../running/lifecycle/services.ts';
+import { ROUNDS_PATH, type Rounds, type StoredRound } from '../../lifecycle/rounds.ts';
+import type { BaseServices, WriterServices } from '../../lifecycle/services.ts';
+import type { FoundPosition } from '../../streams/inputs/stored-position.ts';
 
 const FOUND_MAX = 100_000;
 const COMMIT_MAX = 500;

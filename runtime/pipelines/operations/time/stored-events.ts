@@ -1,7 +1,7 @@
 /** Waits until a pipeline has handled all that is stored, including the events that are still on their way to it. */
 
 import { notFedBy, upstreamOf } from '../../../../core/events/plan/upstream.ts';
-import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { catchUp } from '../keys/catch-up.ts';
 import { earlierOutputs } from '../reprocess/earlier-outputs.ts';
 import type { OtherProcesses } from '../reprocess/other-processes.ts';

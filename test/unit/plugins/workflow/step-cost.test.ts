@@ -3,7 +3,7 @@
 import { copyOfParsed, plainSizeOf } from '../../../../plugins/runs/plain-json.ts';
 import { defineWorkflow, type FullContext, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
-import { UnhandledEvents } from '../../../../runtime/pipelines/key-features/unhandled/unhandled-events.ts';
+import { UnhandledEvents } from '../../../../runtime/pipelines/keys/unhandled/unhandled-events.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('plugins/workflow, step cost');

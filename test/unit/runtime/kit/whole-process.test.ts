@@ -20,7 +20,7 @@ const EXEMPT = {
     'runtime/kit/code-cache.ts',
     'runtime/ensemble/replica/replica-life.ts',
     'runtime/pipelines/base/handler/handler-thread.ts',
-    'runtime/pipelines/running/worker-side/steps-thread.ts',
+    'runtime/pipelines/streams/worker-side/steps-thread.ts',
   ],
 };
 

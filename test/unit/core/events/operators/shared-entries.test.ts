@@ -10,7 +10,7 @@ import { StateTable } from '../../../../../core/events/operators/state-table.ts'
 import type { Operator } from '../../../../../core/hooks/operator.ts';
 import { OperatorChain } from '../../../../../core/hooks/operator-chain.ts';
 import { systemClock } from '../../../../../runtime/events/shared/seams.ts';
-import { EntryErase } from '../../../../../runtime/pipelines/event-path/operators/entry-erase.ts';
+import { EntryErase } from '../../../../../runtime/pipelines/streams/operators/entry-erase.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('shared entries');

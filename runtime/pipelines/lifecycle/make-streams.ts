@@ -1,0 +1,178 @@
+/** Connects a pipeline's operators, or the steps of its definition, to their inputs, threads and feeders, and to a topic's growth. */
+
+import { inputsOf } from '../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { mixerOf } from '../../../core/events/plan/upstream.ts';
+import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
+import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
+import type { StepContext } from '../../../core/hooks/steps.ts';
+import { PluginError } from '../../../core/kit/errors.ts';
+import type { KeepTopics } from '../../compat/pipelines/keep-topics.ts';
+import { type CopyServices, withTags } from '../../compat/pipelines/merged-topic.ts';
+import type { NoticeBoard } from '../../events/shared/notice-board.ts';
+import type { Seams } from '../../events/shared/seams.ts';
+import { type CheckedPipeline, stepThreadsOf } from '../base/config/check-pipelines.ts';
+import type { GeneratorLease } from '../base/config/sharing.ts';
+import type { Topic } from '../base/topics/topic.ts';
+import type { Intake } from '../event-path/intake/intake.ts';
+import type { Limiters } from '../event-path/limiters.ts';
+import type { TimelineClock } from '../event-path/timeline-writer.ts';
+import type { Sink } from '../sink/sink.ts';
+import type { AroundCall } from '../streams/calls/call-slots.ts';
+import type { Feeders } from '../streams/feeders/feeders.ts';
+import { PipelineHold } from '../streams/feeders/hold.ts';
+import { withOutputRules } from '../streams/feeders/merge-outputs.ts';
+import type { Merges } from '../streams/feeders/merges.ts';
+import { feedSteps } from '../streams/inputs/feed-steps.ts';
+import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
+import type { DiscardsByPipeline } from '../streams/operators/discards.ts';
+import { makeOperatorRunner } from '../streams/operators/make-operator-runner.ts';
+import type { OperatorRunner } from '../streams/operators/operator-runner.ts';
+import type { StepThreads } from '../streams/operators/runner-parts.ts';
+import type { OperatorStates } from '../streams/tables/operator-states.ts';
+import type { SinkStage } from './pipeline.ts';
+import { replayClockOf } from './round-time.ts';
+import type { Rounds } from './rounds.ts';
+import { type StepServices, type WriterServices, writerOf } from './services.ts';
+
+export interface StreamServices extends StepServices, WriterServices {
+  /** Those that run. A reload replaces the list. */
+  readonly pipelines: () => readonly CheckedPipeline[];
+  /** Both are created at their first use. */
+  readonly feeders: () => Feeders;
+  readonly merges: () => Merges;
+  readonly rounds: Rounds;
+  readonly discards: DiscardsByPipeline;
+  readonly aroundCall?: AroundCall | undefined;
+  readonly keepTopics: KeepTopics;
+  readonly storedCopy: CopyServices['storedCopy'];
+  /** The pipelines with a handler use these four too. */
+  readonly hooks: HookTable;
+  readonly limiters: Limiters;
+  readonly timeline: TimelineClock;
+  readonly notices: NoticeBoard;
+}
+
+/** The check of the configuration refuses topics in memory. What a user's own propagator can do shows only once it is open. */
+export function checkMergedTopics({ config }: CheckedPipeline, plugin: string, { topics }: StreamServices): void {
+  const inputs = inputsOf(config);
+  if (inputs.length === 0) return;
+  const unfit = [config.topic, ...inputs]
+    .map((name) => topics.get(name))
+    .find((topic) => topic && !topic.propagator.bounds);
+  if (unfit) throw new PluginError(plugin, 'generate', new Error(`merge needs topic ${unfit.name} on log or kafka`));
+}
+
+interface MergeParts {
+  readonly checked: CheckedPipeline;
+  readonly topic: Topic;
+  readonly lease: GeneratorLease | null;
+  readonly batchSize: number;
+}
+
+/** Reads the pipeline's inputs in the order of time: straight into a definition's steps, or into its topic. */
+export function runMerge(
+  request: MergeRequest,
+  { checked, topic, lease, batchSize }: MergeParts,
+  services: StreamServices,
+) {
+  const { config, operators } = checked;
+  const { seams } = services;
+  const facts = { topic: topic.name, round: services.rounds.of(config.storedName), pipelines: services.pipelines };
+  const storesState = operators.some(({ recipe }) => recipe.stateless !== true || recipe.keptTables?.length);
+  if (topic instanceof InputsTopic)
+    return feedSteps({ config, request, topic, lease, storesState, round: facts.round }, services);
+  void warnOfAppendTime(topic, seams);
+  // A hook's throw fails its whole batch, and the events that it adds need room in the same transaction.
+  const eventsMax = services.hooks.generated.isUsed()
+    ? batchSize
+    : (topic.propagator.bounds?.commitMax ?? topic.batchMax);
+  const copied = isMergedDefinition(config) ? withTags(request) : request;
+  return services.merges().run(config, withOutputRules(copied, facts), { seams, topic, eventsMax });
+}
+
+/** A plain record has no other time than its timestamp. */
+async function warnOfAppendTime({ name, propagator }: Topic, { log }: Seams): Promise<void> {
+  // A broker that does not respond shows in the merge itself.
+  if (await propagator.rewind?.stampsRecords().catch(() => false))
+    log.warn(
+      `merge: topic ${name} has LogAppendTime, so records from Kafka clients get the time of the merge instead of their own. Use CreateTime for it`,
+    );
+}
+
+interface RunnerParts {
+  readonly checked: CheckedPipeline;
+  readonly intake: Intake;
+  readonly context: StepContext;
+  /** State of the previous operators, if they are the same ones. */
+  readonly states: OperatorStates | null;
+}
+
+export async function makeStreamRunner(
+  { checked, intake, context, states }: RunnerParts,
+  services: StreamServices,
+): Promise<OperatorRunner> {
+  const { config } = checked;
+  const { format, kind } = intake.store;
+  format?.forgetAskers();
+  const all = () => services.pipelines().map((one) => one.config);
+  const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
+  const isWritten = (topic: string) => services.merges().isWritten(topic);
+  const own = { ...context, mixedBy, isWritten, ...(kind === 'durable' && { newFormat: format?.ask }) };
+  const wanted =
+    stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
+      ? (await import('../streams/threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)
+      : undefined;
+  return await makeRunnerOn(wanted, (threads) =>
+    makeOperatorRunner(
+      {
+        checked,
+        intake,
+        countsLate: () => services.rounds.countsLate(config.storedName),
+        wrap: (operator) => threads?.standIn?.(operator) ?? services.keepTopics.copying(checked, operator),
+        replayClock: replayClockOf(config, services),
+        context: own,
+        threads,
+        states,
+        // While a reprocess waits at a growth, a key's later events may be in another partition.
+        isSourceDown: async () =>
+          services.rounds.stopsOf(config.storedName) !== null || (await services.feeders().isSourceDown(config)),
+        holdOf: (clocks, signal) => {
+          const feeders = services.feeders();
+          return new PipelineHold({ host: feeders.host, feeders, config, clocks, signal });
+        },
+      },
+      services,
+    ),
+  );
+}
+
+/** Only a runner's threads can tell whether they get the same steps. If not, it is replaced before it has loaded any state. */
+async function makeRunnerOn(
+  threads: StepThreads | undefined,
+  make: (threads: StepThreads | undefined) => Promise<OperatorRunner>,
+): Promise<OperatorRunner> {
+  const runner = await make(threads);
+  const fallback = await threads?.fallback?.();
+  if (fallback == null) return runner;
+  await runner.close();
+  return await make(fallback);
+}
+
+/** Null unless the operators have a change log, and their topic can grow. */
+export async function growthOf(
+  { config }: CheckedPipeline,
+  { sink, runner: { links, states } }: { readonly sink: Sink; readonly runner: OperatorRunner },
+  services: StreamServices,
+): Promise<SinkStage['growth']> {
+  const { subscription, store, topic } = sink.intake;
+  const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
+  if (!hasChangeLog || !subscription.hasAssignments || !topic.isStored || topic.propagator.bounds === undefined)
+    return null;
+  const { StateGrowth } = await import('../streams/growth/state-growth.ts');
+  const part = `growth${services.sharing === null ? '' : `@${services.sharing.process}`}`;
+  const writer = writerOf(config.storedName, services, { part, subscription });
+  const round = services.rounds.of(config.storedName) ?? null;
+  const isReplaying = (): boolean => services.rounds.stopsOf(config.storedName) !== null;
+  return new StateGrowth({ config, sink, links, states, writer, round, isReplaying, services });
+}

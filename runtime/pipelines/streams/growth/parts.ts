@@ -1,0 +1,32 @@
+/** What a growth needs of a pipeline whose operators have state. */
+
+import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { Znodes } from '../../../events/shared/znodes.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import type { Sharing } from '../../base/config/sharing.ts';
+import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+import type { Sink } from '../../sink/sink.ts';
+import type { OperatorStates } from '../tables/operator-states.ts';
+
+export interface GrowthParts {
+  readonly config: PipelineConfig;
+  readonly sink: Sink;
+  readonly links: readonly ChainLink[];
+  readonly states: OperatorStates;
+  readonly writer: TransactionWriter;
+  /** Null until the pipeline's first reprocess. */
+  readonly round: string | null;
+  /** Whether a reprocess has earlier growths left to pass. */
+  readonly isReplaying: () => boolean;
+  readonly services: {
+    readonly znodes: Znodes;
+    readonly watch: WatchZnode | null;
+    readonly topics: Topics;
+    readonly sharing: Sharing | null;
+    readonly seams: Seams;
+    readonly draining: AbortSignal;
+  };
+}
