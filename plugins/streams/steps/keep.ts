@@ -1,4 +1,9 @@
-/** The step `keep`. Its values become key records in the commit of the steps (core/events/state/kept-values.ts). */
+/**
+ * The step `keep`. Its values become key records in the commit of the steps (core/events/state/kept-values.ts).
+ *
+ * The step does not store a value, but returns it as an output. So an event that is undone keeps nothing. A value that is not plain
+ * JSON makes the step throw. One that is too large fails later and alone, with the dead letter that `toEvent` makes.
+ */
 
 import { type CloudEvent, fields, number, optional } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
@@ -87,6 +92,7 @@ function keepStep(table: string, times: KeyTable | null, history: History | null
     if (refusal !== null) return refusal;
     watchHops?.(item);
     times?.put(scope.state, item.key, null, item.timeMs);
+    // `scan` has already checked a draft that it lends.
     const own = item.lent === undefined ? withValue(item, storable(item.value, 'the value')) : item;
     return kept(own, history?.add(item.key, spanOf(item), scope));
   };
@@ -188,7 +194,7 @@ class KeptResult implements KeptValue {
   }
 }
 
-/** The steps have counted the event, so its result must not expire. */
+/** Drops `expiresat`. The state already includes the event, so a redrive must keep the value even after the event has expired. */
 function lastingLetterOf(item: Item, place: string): CloudEvent {
   const { expiresat: _, ...lasting } = letterOf({ type: 'result', item }, place);
   return lasting as CloudEvent;

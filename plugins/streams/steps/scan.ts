@@ -1,4 +1,10 @@
-/** The step `scan`: a running total for each key. */
+/**
+ * The step `scan`: a running total for each key.
+ *
+ * `add` may change the total that it gets, so it usually gets a copy. An undo then only has to put the old entry back. A large total
+ * that goes only to `keep` is copied once for each batch instead, and `add` changes that *draft* in place. An undo rebuilds the draft:
+ * it calls `add` again for the key's earlier values of this batch (drafts.ts).
+ */
 
 import { fields, partitionCheck } from 'threadkeeper/plugin';
 import { asOf, contextOf, withValue } from '../item.ts';
@@ -32,7 +38,7 @@ export const scan = {
             const { key, timeMs } = item;
             checkPartition(key, partition);
             const before = totals.get(state, key, timeMs);
-            // Without a key, `keep` discards the total, and a discard needs its own.
+            // Null unless the total is a draft. Without a key it never is: `keep` would discard it, and a discard needs its own copy.
             const drafted = isOnlyKept && key !== '' ? addToDraft(add, seed.orStored(before), item, state) : null;
             const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
             const newestMs = totals.put(state, key, drafted === null ? seed.storable(total) : total, timeMs);
@@ -40,8 +46,8 @@ export const scan = {
               order.onOlderValue();
               past.onOlderValue();
             }
-            const result = asOf(withValue(item, total), newestMs);
-            return passed(drafted?.lent ? { ...result, lent: drafted.lent } : result);
+            const next = asOf(withValue(item, total), newestMs);
+            return passed(drafted?.lent ? { ...next, lent: drafted.lent } : next);
           },
         };
       },

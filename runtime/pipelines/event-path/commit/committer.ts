@@ -12,6 +12,8 @@
  *   with progress    | `at-most-once`  | exactly once       | at most once
  *   without progress |                 | at least once where both propagators promise that, else at most once
  *
+ * A batch of operators is one commit, which includes the dead letters of the events and results that the batch has given up.
+ *
  * A group that is refused is halved until the commit at fault is alone. Later results of its keys are then stale (E83).
  */
 
@@ -298,17 +300,6 @@ export class Committer implements Commits, HeldCommits {
     return group;
   }
 
-  /** Operators' results build on each other, so they all keep their order. */
-  #keysOf(commit: Commit): readonly unknown[] {
-    if (this.#options.intake.settings.by === 'partition') return [this];
-    if (commit.type === 'records') return commit.key === undefined ? [] : [commit.key];
-    return commit.events.flatMap(({ delivery }) => delivery.key ?? []);
-  }
-
-  #patienceWith(commit: Commit): ResultPatience {
-    return this.patience.with(() => this.#keysOf(commit));
-  }
-
   /** Commits the group, or splits it to find the commit that is refused. It rejects only if an invariant is broken. */
   async #commit(taken: readonly Commit[]): Promise<void> {
     const { signal, intake } = this.#options;
@@ -319,7 +310,7 @@ export class Committer implements Commits, HeldCommits {
     const firstDiscarded = group.findIndex(isDiscarded);
     if (firstDiscarded >= 0) return await this.#commitAround(group, firstDiscarded);
     try {
-      await this.#apply(group);
+      await this.#transact(group);
     } catch (error) {
       // Once the sink has closed, the effects may be applied or not, and nothing here needs to know.
       if (intake.haltIfBug(error) || signal.aborted) return;
@@ -331,70 +322,8 @@ export class Committer implements Commits, HeldCommits {
     }
   }
 
-  async #commitAround(group: readonly Commit[], firstDiscarded: number): Promise<void> {
-    await this.#commit(group.slice(0, firstDiscarded));
-    const rest: Commit[] = [];
-    for (const commit of group.slice(firstDiscarded)) {
-      if (this.#options.signal.aborted) return;
-      if (isDiscarded(commit) && (batchOf(commit)?.staged === undefined || rest.length === 0))
-        this.#options.listener().onDiscarded(this.#undo(commit));
-      else rest.push(commit);
-    }
-    await this.#commit(rest);
-  }
-
-  #undo(commit: Commit): Commit {
-    this.#parts.onUndone(commit);
-    return commit;
-  }
-
-  /** The events of a batch are not at fault for a result that they have released (E540). */
-  async #refuseUnlessBlamed(commit: Commit, error: unknown): Promise<void> {
-    const { signal, listener } = this.#options;
-    const blameResult = error instanceof FencedError ? undefined : batchOf(commit)?.blameResult;
-    if (blameResult === undefined) return this.#refuse(commit, error);
-    const isBlamed = await blameResult();
-    if (signal.aborted) return;
-    if (isBlamed) listener().onDiscarded(this.#undo(commit));
-    else this.#refuse(commit, error);
-  }
-
-  #refuse(commit: Commit, error: unknown): void {
-    const { seams, signal, letters, listener } = this.#options;
-    if (error instanceof LeftError) {
-      const text = 'a result is discarded, because its publish still fails: its event runs again after the next start';
-      logFailure(seams.log, { kind: text, text }, { message: error.message });
-      return listener().onDiscarded(this.#undo(commit));
-    }
-    // A dead letter cannot wait here: an erase waits for the commits of its keys' events.
-    if (error instanceof NoRoomError && commit.type !== 'records') {
-      logFailure(
-        seams.log,
-        { kind: 'no room', text: 'a call runs again once there is space' },
-        { message: error.message },
-      );
-      return listener().onDiscarded(this.#undo(commit));
-    }
-    if (!isRetried(commit) || error instanceof FencedError || error instanceof NoLettersTopicError)
-      return listener().onRefused(this.#undo(commit), error);
-    const refusals = (this.#refusals.get(commit) ?? 0) + 1;
-    this.#refusals.set(commit, refusals);
-    const what =
-      lettersOf(commit).length > 0 ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
-    if (refusals === 1)
-      logFailure(seams.log, { kind: what, text: `${what}, and is tried again` }, { message: String(error) });
-    this.retrying += 1;
-    pauseAfter(refusals, seams, signal).then(
-      () => {
-        this.retrying -= 1;
-        this.#queue.push(commit);
-        this.run();
-      },
-      () => {}, // The pipeline has closed.
-    );
-  }
-
-  async #apply(group: readonly Commit[]): Promise<void> {
+  /** Writes the group in one transaction. @throws if that is refused */
+  async #transact(group: readonly Commit[]): Promise<void> {
     const { writer, intake, room, seams } = this.#options;
     const { kind, mirror } = intake.store;
     for (const commit of group) requireResults(commit);
@@ -436,6 +365,84 @@ export class Committer implements Commits, HeldCommits {
     this.#resizeGroups(group.length, times);
   }
 
+  /** Gathers what the group's transaction will write. It throws if any of that can never be committed. */
+  async #compose(group: readonly Commit[]): Promise<Composed> {
+    const { topics, letters, pipeline, intake, seams } = this.#options;
+    const [znodes, emitted, deadLetters]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
+    if (this.#options.lookUpTopics !== null) await this.#options.lookUpTopics(group);
+    for (const commit of group) {
+      if (commit.result.tasks !== undefined) this.#options.address(commit);
+      append(znodes, commit.result.znodes);
+      append(emitted, commit.result.events);
+      append(deadLetters, lettersOf(commit));
+    }
+    const from = intake.subscription.isTransactional ? null : intake.topic;
+    const changes = changeRecordsOf(group);
+    const isEmpty = emitted.length === 0 && changes === undefined;
+    const isLarge = recordsOfOperatorsIn(group) >= LARGE_RECORDS;
+    if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
+    const emission = isEmpty ? NO_EMISSION : await topics.emissionOf(emitted, pipeline, from, changes);
+    if (typeof emission === 'string') throw new Error(emission);
+    if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
+    const publishes = [...emission.publishes];
+    if (deadLetters.length > 0) publishes.push(...(await letters.forTransaction(deadLetters, this.#options.signal)));
+    const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
+    if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
+    const earlier = publishes.filter(({ topic }) => !topic.canPrepare);
+    return { znodes, publishes: publishes.filter(({ topic }) => topic.canPrepare), earlier, draft };
+  }
+
+  #draftOf(group: readonly Commit[], emission: Draft['emission']): Draft {
+    const { intake, seams } = this.#options;
+    this.#requireRoom(group);
+    const draft = new Draft(intake.store, emission, seams.clock.now());
+    for (const commit of group) this.#parts.addRecords(commit, draft);
+    return draft;
+  }
+
+  /** The transaction is committed. Commits that have nothing to follow it end now. */
+  #conclude(group: readonly Commit[], later: readonly TopicEvent[], hasOffsets: boolean): void {
+    const { intake, letters, topics } = this.#options;
+    const areLettersStored = letters.topic?.isDurable === true;
+    const following = new Set(later.map(({ topic }) => topic.name));
+    const done: Commit[] = [];
+    let at = 0;
+    for (const commit of group) {
+      const { events, result } = commit;
+      batchOf(commit)?.staged?.committed();
+      this.#parts.onCommitted(commit);
+      if (areLettersStored) for (const letter of lettersOf(commit)) letters.add(letter);
+      const outside =
+        later.length === 0
+          ? []
+          : result.events?.filter(({ topic }) => following.has(topic) || !topics.get(topic)?.isDurable);
+      const own = later.slice(at, at + (outside?.length ?? 0));
+      const lost = areLettersStored ? [] : lettersOf(commit);
+      at += own.length;
+      const queue = intake.settings.by === 'partition' ? this : events[0]?.queue;
+      if (own.length + lost.length === 0 && !this.#publishing.has(queue)) done.push(commit);
+      else
+        this.#follow(
+          queue,
+          () => this.#publish(commit, own, lost),
+          () => this.#finish([commit], hasOffsets),
+        );
+    }
+    this.#finish(done, hasOffsets);
+  }
+
+  #finish(commits: readonly Commit[], hasOffsets: boolean): void {
+    const { listener, replies } = this.#options;
+    if (!hasOffsets) {
+      const unsettled: Delivery[] = [];
+      for (const { events } of commits) for (const one of events) if (one.hasCredit) addSettles(one, unsettled);
+      this.settle(unsettled);
+    }
+    listener().onCommitted(commits);
+    for (const { result } of commits)
+      if (result.replies !== undefined) for (const reply of result.replies) replies.deliver(reply);
+  }
+
   /**
    * The store takes a transaction in one piece, and the host's requests wait meanwhile (E374). With a slow disk or broker, small
    * transactions would leave this thread idle, so a piece may also take half as long as its write.
@@ -444,6 +451,127 @@ export class Committer implements Commits, HeldCommits {
     const tookMs = this.#options.seams.clock.elapsedMs() - writtenMs;
     this.#groupSize.onDone(commits, { tookMs, allowedMs: Math.max(TURN_MS, (writtenMs - sentMs) / 2) });
   }
+
+  // A commit that is refused or discarded
+
+  /**
+   * The commit is refused by itself. A batch may blame one of its dead letters or results for that (batch-outcomes.ts, E540). Its events
+   * are then not at fault: the commit is discarded, the state returns to the last commit, and they run again without using an attempt.
+   */
+  async #refuseUnlessBlamed(commit: Commit, error: unknown): Promise<void> {
+    const { signal, listener } = this.#options;
+    const blameResult = error instanceof FencedError ? undefined : batchOf(commit)?.blameResult;
+    if (blameResult === undefined) return this.#refuse(commit, error);
+    const isBlamed = await blameResult();
+    if (signal.aborted) return;
+    if (isBlamed) listener().onDiscarded(this.#undo(commit));
+    else this.#refuse(commit, error);
+  }
+
+  /** Usually the executor then fails the commit's events. A commit that has only a dead letter is tried again after a pause instead. */
+  #refuse(commit: Commit, error: unknown): void {
+    const { seams, signal, letters, listener } = this.#options;
+    if (error instanceof LeftError) {
+      const text = 'a result is discarded, because its publish still fails: its event runs again after the next start';
+      logFailure(seams.log, { kind: text, text }, { message: error.message });
+      return listener().onDiscarded(this.#undo(commit));
+    }
+    // A dead letter cannot wait here: an erase waits for the commits of its keys' events.
+    if (error instanceof NoRoomError && commit.type !== 'records') {
+      logFailure(
+        seams.log,
+        { kind: 'no room', text: 'a call runs again once there is space' },
+        { message: error.message },
+      );
+      return listener().onDiscarded(this.#undo(commit));
+    }
+    if (!isRetried(commit) || error instanceof FencedError || error instanceof NoLettersTopicError)
+      return listener().onRefused(this.#undo(commit), error);
+    const refusals = (this.#refusals.get(commit) ?? 0) + 1;
+    this.#refusals.set(commit, refusals);
+    const what =
+      lettersOf(commit).length > 0 ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
+    if (refusals === 1)
+      logFailure(seams.log, { kind: what, text: `${what}, and is tried again` }, { message: String(error) });
+    this.retrying += 1;
+    pauseAfter(refusals, seams, signal).then(
+      () => {
+        this.retrying -= 1;
+        this.#queue.push(commit);
+        this.run();
+      },
+      () => {}, // The pipeline has closed.
+    );
+  }
+
+  /** Commits what comes before the first discarded commit, drops the discarded ones, and continues with the rest. */
+  async #commitAround(group: readonly Commit[], firstDiscarded: number): Promise<void> {
+    await this.#commit(group.slice(0, firstDiscarded));
+    const rest: Commit[] = [];
+    for (const commit of group.slice(firstDiscarded)) {
+      if (this.#options.signal.aborted) return;
+      if (isDiscarded(commit) && (batchOf(commit)?.staged === undefined || rest.length === 0))
+        this.#options.listener().onDiscarded(this.#undo(commit));
+      else rest.push(commit);
+    }
+    await this.#commit(rest);
+  }
+
+  #undo(commit: Commit): Commit {
+    this.#parts.onUndone(commit);
+    return commit;
+  }
+
+  // Replies, and the room in the store
+
+  async #repliesOf(group: readonly Commit[]): Promise<readonly DurableEvents[]> {
+    const { replies, topics, pipeline } = this.#options;
+    const events = group.flatMap((commit) => replyEventsOf(commit, replies));
+    const topic = events.length === 0 ? null : await replies.open();
+    if (topic === null) return [];
+    return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
+  }
+
+  /** A cluster that forbids creating topics must not stop a pipeline that has no state. */
+  async #canStore(records: readonly StoreRecord[]): Promise<boolean> {
+    const { intake, seams, signal } = this.#options;
+    const { store } = intake;
+    if (store.kind === 'memory' || store.topic.own.current !== null || records[0]?.type !== 'note') return true;
+    // Entries are as durable as state.
+    if (records.some((one) => one.type === 'note' && one.expiresMs === NEVER)) return true;
+    if (this.#areNotesInMemory) return false;
+    try {
+      if (store.kind === 'none') throw new Error(whyNoStore(this.#options.intake));
+      await store.topic.own.create();
+      return true;
+    } catch (error) {
+      signal.throwIfAborted();
+      this.#areNotesInMemory = true;
+      seams.log.warn(
+        `a restart loses cancels, the marks of erases, earlier replies and the timeline, because topic ${store.topic.name} cannot be created: ${String(error)}`,
+      );
+      return false;
+    }
+  }
+
+  /** Throws if the group does not fit into the store. Only a store in memory has such a limit. */
+  #requireRoom(group: readonly Commit[]): void {
+    const { intake } = this.#options;
+    const { mirror, keys } = intake.store;
+    if (mirror.isOnDisk) return;
+    let growth = 0;
+    for (const commit of group) {
+      growth += commit.result.entries?.bytes ?? 0;
+      for (const { name, task } of commit.result.tasks ?? []) growth += keyBytes(name, task?.data ?? null);
+      if (commit.type !== 'handled' || commit.record === undefined) continue;
+      const { key } = addressOf(commit.events);
+      growth += keyBytes(key, commit.record) - keyBytes(key, keys.committed(key));
+    }
+    if (growth > 0 && growth > intake.storeRoom)
+      throw new RangeError(`state and waiting events have reached ${intake.storeLimit}: raise it, or delete state`);
+  }
+
+  // Topics that cannot join the transaction
 
   /** Waits for as long as a topic is unavailable. @throws SetAside */
   async #publishEarlier(
@@ -498,131 +626,6 @@ export class Committer implements Commits, HeldCommits {
     });
   }
 
-  /** Gathers what the group's transaction will write. It throws if any of that can never be committed. */
-  async #compose(group: readonly Commit[]): Promise<Composed> {
-    const { topics, letters, pipeline, intake, seams } = this.#options;
-    const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
-    if (this.#options.lookUpTopics !== null) await this.#options.lookUpTopics(group);
-    for (const commit of group) {
-      if (commit.result.tasks !== undefined) this.#options.address(commit);
-      append(znodes, commit.result.znodes);
-      append(emitted, commit.result.events);
-      append(lost, lettersOf(commit));
-    }
-    const from = intake.subscription.isTransactional ? null : intake.topic;
-    const changes = changeRecordsOf(group);
-    const isEmpty = emitted.length === 0 && changes === undefined;
-    const isLarge = recordsOfOperatorsIn(group) >= LARGE_RECORDS;
-    if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
-    const emission = isEmpty ? NO_EMISSION : await topics.emissionOf(emitted, pipeline, from, changes);
-    if (typeof emission === 'string') throw new Error(emission);
-    if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
-    const publishes = [...emission.publishes];
-    if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost, this.#options.signal)));
-    const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
-    if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
-    const earlier = publishes.filter(({ topic }) => !topic.canPrepare);
-    return { znodes, publishes: publishes.filter(({ topic }) => topic.canPrepare), earlier, draft };
-  }
-
-  #draftOf(group: readonly Commit[], emission: Draft['emission']): Draft {
-    const { intake, seams } = this.#options;
-    this.#requireRoom(group);
-    const draft = new Draft(intake.store, emission, seams.clock.now());
-    for (const commit of group) this.#parts.addRecords(commit, draft);
-    return draft;
-  }
-
-  /** A cluster that forbids creating topics must not stop a pipeline that has no state. */
-  async #canStore(records: readonly StoreRecord[]): Promise<boolean> {
-    const { intake, seams, signal } = this.#options;
-    const { store } = intake;
-    if (store.kind === 'memory' || store.topic.own.current !== null || records[0]?.type !== 'note') return true;
-    // Entries are as durable as state.
-    if (records.some((one) => one.type === 'note' && one.expiresMs === NEVER)) return true;
-    if (this.#areNotesInMemory) return false;
-    try {
-      if (store.kind === 'none') throw new Error(whyNoStore(this.#options.intake));
-      await store.topic.own.create();
-      return true;
-    } catch (error) {
-      signal.throwIfAborted();
-      this.#areNotesInMemory = true;
-      seams.log.warn(
-        `a restart loses cancels, the marks of erases, earlier replies and the timeline, because topic ${store.topic.name} cannot be created: ${String(error)}`,
-      );
-      return false;
-    }
-  }
-
-  async #repliesOf(group: readonly Commit[]): Promise<readonly DurableEvents[]> {
-    const { replies, topics, pipeline } = this.#options;
-    const events = group.flatMap((commit) => replyEventsOf(commit, replies));
-    const topic = events.length === 0 ? null : await replies.open();
-    if (topic === null) return [];
-    return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
-  }
-
-  /** Throws if the group does not fit into the store. Only a store in memory has such a limit. */
-  #requireRoom(group: readonly Commit[]): void {
-    const { intake } = this.#options;
-    const { mirror, keys } = intake.store;
-    if (mirror.isOnDisk) return;
-    let growth = 0;
-    for (const commit of group) {
-      growth += commit.result.entries?.bytes ?? 0;
-      for (const { name, task } of commit.result.tasks ?? []) growth += keyBytes(name, task?.data ?? null);
-      if (commit.type !== 'handled' || commit.record === undefined) continue;
-      const { key } = addressOf(commit.events);
-      growth += keyBytes(key, commit.record) - keyBytes(key, keys.committed(key));
-    }
-    if (growth > 0 && growth > intake.storeRoom)
-      throw new RangeError(`state and waiting events have reached ${intake.storeLimit}: raise it, or delete state`);
-  }
-
-  /** The transaction is committed. Commits that have nothing to follow it end now. */
-  #conclude(group: readonly Commit[], later: readonly TopicEvent[], hasOffsets: boolean): void {
-    const { intake, letters, topics } = this.#options;
-    const areLettersIn = letters.topic?.isDurable === true;
-    const following = new Set(later.map(({ topic }) => topic.name));
-    const done: Commit[] = [];
-    let at = 0;
-    for (const commit of group) {
-      const { events, result } = commit;
-      batchOf(commit)?.staged?.committed();
-      this.#parts.onCommitted(commit);
-      if (areLettersIn) for (const letter of lettersOf(commit)) letters.add(letter);
-      const outside =
-        later.length === 0
-          ? []
-          : result.events?.filter(({ topic }) => following.has(topic) || !topics.get(topic)?.isDurable);
-      const own = later.slice(at, at + (outside?.length ?? 0));
-      const lost = areLettersIn ? [] : lettersOf(commit);
-      at += own.length;
-      const queue = intake.settings.by === 'partition' ? this : events[0]?.queue;
-      if (own.length + lost.length === 0 && !this.#publishing.has(queue)) done.push(commit);
-      else
-        this.#follow(
-          queue,
-          () => this.#publish(commit, own, lost),
-          () => this.#finish([commit], hasOffsets),
-        );
-    }
-    this.#finish(done, hasOffsets);
-  }
-
-  #finish(commits: readonly Commit[], hasOffsets: boolean): void {
-    const { listener, replies } = this.#options;
-    if (!hasOffsets) {
-      const unsettled: Delivery[] = [];
-      for (const { events } of commits) for (const one of events) if (one.hasCredit) addSettles(one, unsettled);
-      this.settle(unsettled);
-    }
-    listener().onCommitted(commits);
-    for (const { result } of commits)
-      if (result.replies !== undefined) for (const reply of result.replies) replies.deliver(reply);
-  }
-
   #follow(queue: unknown, publish: () => Promise<void>, finish: () => void): void {
     void this.#publishing.run(queue, publish).then(() => {
       if (this.#options.signal.aborted) return;
@@ -645,6 +648,17 @@ export class Committer implements Commits, HeldCommits {
       const [time, cause] = [new Date(seams.clock.now()).toISOString(), { plugin: pipeline, hook: 'emit', message }];
       return { pipeline, topic: topic.name, partition: null, offset: null, event, attempts: 1, time, cause };
     });
+  }
+
+  #patienceWith(commit: Commit): ResultPatience {
+    return this.patience.with(() => this.#keysOf(commit));
+  }
+
+  /** Operators' results build on each other, so they all keep their order. */
+  #keysOf(commit: Commit): readonly unknown[] {
+    if (this.#options.intake.settings.by === 'partition') return [this];
+    if (commit.type === 'records') return commit.key === undefined ? [] : [commit.key];
+    return commit.events.flatMap(({ delivery }) => delivery.key ?? []);
   }
 }
 

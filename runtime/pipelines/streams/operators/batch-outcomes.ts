@@ -1,6 +1,10 @@
 /**
- * Turns the output of a batch or tick into one outcome: it runs the handler, if there is one, and stages the state for the commit.
- * If that commit is refused, the state returns to the last one.
+ * Turns the output of a batch or tick into one outcome, which the executor hands to the committer.
+ *
+ * The outcome has the changed entries, the kept values, the emitted events, and the dead letters of all that the batch has given up.
+ * Its events include the given-up ones, so one commit stores a dead letter and moves the offset past its event.
+ *
+ * The state is *staged* meanwhile: the next batch builds on it at once. If the commit is refused, the state returns to the last commit.
  */
 
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
@@ -10,26 +14,18 @@ import { countIn } from '../../../../core/events/records/event-range.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
-import type { StagedTables } from '../tables/operator-states.ts';
+import type { LoggedChanges } from '../tables/table-checkpoints.ts';
 import { type BatchOutput, encodeKept } from './batch-output.ts';
-import type { BatchCounts } from './discards.ts';
 import { effectsOf, type GivenUpEvents, runAlone } from './failed-events.ts';
 import type { BatchSize } from './gathering.ts';
 import type { StageResult } from './handler-stage.ts';
-import type { HeldClocks } from './held-clocks.ts';
 import type { RunnerParts } from './runner-parts.ts';
 import { throwIn } from './step-reports.ts';
 
 type EventFates = Required<Pick<OperatorBatch, 'failed' | 'discarded'>>;
 
-/** What has to learn whether a batch is committed. */
-interface StagedParts {
-  readonly tables: StagedTables;
-  readonly held: ReturnType<HeldClocks['stage']> | undefined;
-  readonly onSettled: () => void;
-}
-
 const NO_FATES: EventFates = { failed: new Map(), discarded: new Map() };
+const NO_HANDLER: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
 
 export class BatchOutcomes {
   /** How many batches were refused, and have taken the state back to the last commit. */
@@ -46,33 +42,27 @@ export class BatchOutcomes {
     output: BatchOutput,
     { failed, discarded } = NO_FATES,
   ): Promise<DoneOutcome | null> {
-    const { states, emitted, passed } = output;
-    const { stage } = this.#parts;
-    const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
-    const changes = this.#parts.states.changesOf(states.values());
+    const { passed } = output;
+    const { stage: handler, states, clocks, seams } = this.#parts;
+    const changes = states.changesOf(output.states.values());
+    // A value that cannot be kept, such as one that is too large, joins `badResults` here. Its event still counts.
     const kept = output.kept === null ? undefined : encodeKept(output, this.#parts.newRoomCheck(), this.#parts);
-    const startedMs = this.#parts.seams.clock.now();
-    const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
+
+    // What has passed the last operator goes to the handler, if the pipeline has one.
+    const startedMs = seams.clock.now();
+    const handled = handler === null || passed.length === 0 ? NO_HANDLER : await handler.run(passed);
     if (handled === null) return null;
-    const call = { startedMs, endedMs: this.#parts.seams.clock.now(), inputs: passed };
-    const { result, letters, skipped, givenUp } = handled;
-    this.#parts.clocks?.onHandled(passed, result.events ?? []);
-    const bad = this.#parts.badResults.giveUp(output.badResults);
-    const ofHandler = letters.map((letter) => ({ offset: letter.offset ?? -1, letter }));
-    const lost = effectsOf(failed, [...bad.letters, ...ofHandler]);
-    for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
-    const held = this.#parts.clocks?.stage([...states.values()], output.events);
-    const onSettled = this.#parts.gathering.onStaged(batchSizeOf(output));
-    const tables = this.#parts.states.stage([...states.values()], changes);
-    const published = [...this.#inRound(emitted), ...(result.events ?? [])];
+    const call = { startedMs, endedMs: seams.clock.now(), inputs: passed };
+    const { result } = handled;
+    clocks?.onHandled(passed, result.events ?? []);
+
+    const { letters, replies, skipped } = this.#collectGivenUp(output, failed, handled);
+    const staged = this.#stage(output, changes);
+    const published = [...this.#inRound(output.emitted), ...(result.events ?? [])];
     return {
       status: 'done',
       events,
-      result: {
-        ...result,
-        events: published,
-        replies: [...output.replies, ...lost.replies, ...(result.replies ?? [])],
-      },
+      result: { ...result, events: published, replies: [...output.replies, ...replies, ...(result.replies ?? [])] },
       batch: {
         ...this.#blameOf(output, failed),
         call: result.events?.length ? call : undefined,
@@ -80,41 +70,34 @@ export class BatchOutcomes {
         inputTimes: output.inputTimes,
         changes,
         kept,
-        staged: this.#staged(
-          output,
-          { tables, held, onSettled },
-          {
-            inputs: output.inputs,
-            stepCounts: output.stepCounts,
-            discards: output.discards,
-            withoutRow: output.withoutRow,
-          },
-        ),
+        staged,
         unhandled: output.unhandled.size,
         failed,
-        letters: lost.letters,
-        skipped: lost.skipped + bad.skipped + skipped,
-        // A user's operator cannot ask, so a large tick counts as asking.
+        letters,
+        skipped,
+        // A user's operator cannot ask for another tick, so a large output counts as asking.
         hasMoreDue: output.hasMoreDue || published.length + countChanges(changes.tables) >= DUE_MAX,
       },
     };
   }
 
-  #blameOf({ results }: BatchOutput, failed: GivenUpEvents): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
-    const { refused } = this.#parts;
-    if (failed.size > 0) return { blameResult: async () => runAlone(failed) };
-    if (refused === null || results === undefined || results.outputs.length === 0) return {};
-    return { blameResult: () => refused.blame(results), isBlamed: () => results.isBlamed };
+  /** The dead letters, refusals and skips of three kinds: failed events, results that have failed alone, and the handler's failures. */
+  #collectGivenUp(output: BatchOutput, failed: GivenUpEvents, handled: StageResult) {
+    const ofResults = this.#parts.badResults.giveUp(output.badResults);
+    const ofHandler = handled.letters.map((letter) => ({ offset: letter.offset ?? -1, letter }));
+    const { letters, replies, skipped } = effectsOf(failed, [...ofResults.letters, ...ofHandler]);
+    for (const { partition, offset } of handled.givenUp)
+      if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
+    return { letters, replies, skipped: skipped + ofResults.skipped + handled.skipped };
   }
 
-  /** Most operators keep the id of their input, which a later `dedupeMs` or `sql` may have seen before the reprocess. */
-  #inRound(emitted: readonly EmittedEvent[]): readonly EmittedEvent[] {
-    const { round } = this.#parts;
-    if (round === undefined) return emitted;
-    return emitted.map((one) => ({ ...one, event: inRound(one.event, round) }));
-  }
-
-  #staged({ states, results, badResults }: BatchOutput, { tables, held, onSettled }: StagedParts, counts: BatchCounts) {
+  /** Ends the batch in its tables and clocks. Exactly one of `committed` and `aborted` follows. */
+  #stage(output: BatchOutput, changes: LoggedChanges) {
+    const { states, results, badResults, inputs, stepCounts, discards, withoutRow } = output;
+    const counts = { inputs, stepCounts, discards, withoutRow };
+    const held = this.#parts.clocks?.stage([...states.values()], output.events);
+    const onSettled = this.#parts.gathering.onStaged(batchSizeOf(output));
+    const tables = this.#parts.states.stage([...states.values()], changes);
     return {
       partitions: [...states.keys()],
       committed: () => {
@@ -134,6 +117,25 @@ export class BatchOutcomes {
         this.#parts.orders.onAborted();
       },
     };
+  }
+
+  /**
+   * If the commit is refused, the committer asks `blameResult` whether another run of the batch can do better. It can in two cases:
+   * - The batch has given up events, whose dead letters may be the cause. Each then runs by itself, and the executor gives it up.
+   * - A topic refuses what a result has led to. That result then fails alone (refused-results.ts).
+   */
+  #blameOf({ results }: BatchOutput, failed: GivenUpEvents): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
+    const { refused } = this.#parts;
+    if (failed.size > 0) return { blameResult: async () => runAlone(failed) };
+    if (refused === null || results === undefined || results.outputs.length === 0) return {};
+    return { blameResult: () => refused.blame(results), isBlamed: () => results.isBlamed };
+  }
+
+  /** Marks the outputs of a reprocess. Most keep their input's id, so a later `dedupeMs` or `sql` would take them for duplicates. */
+  #inRound(emitted: readonly EmittedEvent[]): readonly EmittedEvent[] {
+    const { round } = this.#parts;
+    if (round === undefined) return emitted;
+    return emitted.map((one) => ({ ...one, event: inRound(one.event, round) }));
   }
 }
 
