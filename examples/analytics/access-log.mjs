@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
 import { gunzipSync } from 'node:zlib';
 import { eventOf, InputError } from './hits.mjs';
 
@@ -9,26 +10,31 @@ const EXAMPLE = '192.0.2.1 - - [31/Dec/2025:23:59:00 +0100] "GET / HTTP/1.1" 200
 const QUOTED = String.raw`"((?:[^"\\]|\\.)*)"`;
 /** More fields may follow the agent. */
 const LINE = new RegExp(
-  String.raw`^(\S+)\s[^[]+\[([^\]]+)\]\s+${QUOTED}\s+(\d{3})\s+(?:\d+|-)(?:\s+${QUOTED}\s+${QUOTED}|$)`,
+  String.raw`^(\S+\s[^[]+)\[([^\]]+)\]\s+${QUOTED}\s+(\d{3})\s+(?:\d+|-)(?:\s+${QUOTED}\s+${QUOTED}(?:\s+${QUOTED})?|$)`,
 );
 const TIME = /^(\d\d)\/([a-z]{3})\/(\d{4}):(\d\d:\d\d:\d\d(?:\.\d+)?)\s+([+-]\d\d):?(\d\d)$/i;
 const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
 const ASSET = /^[^?]*\.(css|m?js|map|json|xml|txt|ico|png|jpe?g|gif|svg|webp|avif|woff2?|ttf)(\?|$)/i;
+const PRIVATE_IP = /^(::ffff:)?(10|127|192\.168|172\.(1[6-9]|2\d|3[01]))\.|^(::1$|f[cd]\w\w:)/i;
 const BYTES_MAX = 400 << 20;
 
-/** `others` counts the requests that are no page views, and `problems` names each line that cannot be read. */
+/**
+ * `others` counts the requests that are no page views, and `problems` names each line that cannot be read.
+ * `hosts` has the virtual hosts of the page views.
+ */
 export async function readAccessLog(site, file) {
   const lines = textOf(await readFile(file)).split(/\r\n?|\n/);
   // A log keeps its first line when it grows, is rotated or is compressed. So its hits keep their ids.
   const first = lines.find((line) => LINE.test(line.trim())) ?? '';
   const logId = createHash('sha256').update(first).digest('base64url').slice(0, 12);
-  const log = { events: [], others: 0, problems: [] };
+  const log = { events: [], others: 0, problems: [], hosts: new Set() };
   for (const [at, line] of lines.entries()) {
     if (/^\s*(#|$)/.test(line)) continue;
     try {
       const hit = hitOf(line.trim());
       if (hit === null) log.others += 1;
       else log.events.push({ id: `${logId}-${at + 1}`, time: hit.time, ...eventOf(site, hit) });
+      if (hit?.host) log.hosts.add(hit.host);
     } catch (error) {
       log.problems.push(`${file}:${at + 1}: ${error.message}`);
     }
@@ -44,11 +50,28 @@ function textOf(bytes) {
 }
 
 function hitOf(line) {
-  const [, ip, time, request, status, , agent] = LINE.exec(line) ?? [];
-  if (ip === undefined) throw new InputError(`expected a line such as ${EXAMPLE}`);
+  const [, head, time, request, status, , agent, forwarded] = LINE.exec(line) ?? [];
+  if (head === undefined) throw new InputError(`expected a line such as ${EXAMPLE}`);
   const [method, path = ''] = request.split(/\s+/);
   const isView = method.toUpperCase() === 'GET' && (status === '200' || status === '304') && !ASSET.test(path);
-  return isView ? { ip, path, agent, time: timeOf(time) } : null;
+  return isView ? { ...visitorOf(head, forwarded), path, agent, time: timeOf(time) } : null;
+}
+
+/** `head` has the fields before the time: perhaps a virtual host, then an address or a list of them, and the user. */
+function visitorOf(head, forwarded = '') {
+  const [first, second = ''] = head.replace(/\s?,\s*/g, ',').split(/\s+/);
+  // A host may be an IP address too, so only the next field tells it from a visitor.
+  const hasHost = !first.includes(',') && firstIpOf(second) !== undefined;
+  const sender = firstIpOf(hasHost ? second : first);
+  if (sender === undefined) throw new InputError(`expected a visitor's IP address, found ${head.slice(0, 50).trim()}`);
+  // nginx logs X-Forwarded-For after the agent. Anybody can send that header, so it counts only from your own proxy.
+  const ip = (PRIVATE_IP.test(sender) && firstIpOf(forwarded)) || sender;
+  return { ip, host: hasHost ? first.replace(/^([^:]+|\[.+\]):\d+$/, '$1') : undefined };
+}
+
+/** Each proxy appends an address, so the visitor's comes first. */
+function firstIpOf(list) {
+  return list.split(/[\s",]+/).find((address) => isIP(address) !== 0);
 }
 
 function timeOf(text) {

@@ -17,9 +17,13 @@ if (files.length === 0) refuse('usage: node import.mjs SITE FILE... [--skip-bad]
 let events = [];
 for (const file of files) {
   const log = await readAccessLog(site, file).catch((error) => refuse(`${file}: ${error.message}`));
-  const { others, problems } = log;
+  const { others, problems, hosts } = log;
   for (const problem of problems.slice(0, 5)) console.error(problem);
   console.log(`${file}: ${log.events.length} page views, ${others} other requests, ${problems.length} bad lines`);
+  if (hosts.size > 1) {
+    const some = [...hosts].slice(0, 2).join(' and ');
+    console.warn(`${file} has ${hosts.size} virtual hosts, such as ${some}. They all count as ${site}`);
+  }
   if (problems.length > 0 && !values['skip-bad']) refuse('nothing was imported: fix those lines, or add --skip-bad');
   events = events.concat(log.events);
   if (events.length > HITS_MAX) refuse(`nothing was imported: import up to ${HITS_MAX} page views at a time`);

@@ -213,4 +213,31 @@ t('it reads the usual forms of a log, and imports nothing of one with a bad line
   assert.match(refused.stderr, /some.log:3: expected a time.*\nsome.log:4: expected a line.*\nnothing was imported/);
 });
 
+t('it finds the visitor after a virtual host, and in a list of forwarded addresses', async () => {
+  const { readAccessLog } = await importExample('access-log.mjs');
+  const read = (...lines: readonly string[]) => {
+    writeFileSync(join(cwd, 'some.log'), lines.join('\n'));
+    return readAccessLog('shop', join(cwd, 'some.log'));
+  };
+  const rest = '- ada lovelace [01/Mar/2024:00:30:00 +0100] "GET / HTTP/2.0" 200 5 "-" "Firefox"';
+  const hosts = ['example.com', 'example.com:443', '10.0.0.5', '10.0.0.5:80', '[::1]:443', '::1', '_', '-'];
+  const lists = ['192.0.2.7, 10.0.0.1', '192.0.2.7,10.0.0.1,::1', '"192.0.2.7, 10.0.0.1"', 'unknown, 192.0.2.7'];
+  for (const line of [
+    ...hosts.map((host) => `${host} 192.0.2.7 ${rest}`),
+    ...lists.flatMap((list) => [`${list} ${rest}`, `10.0.0.5 ${list} ${rest}`, `${list} 10.0.0.2 ${rest}`]),
+    `10.0.0.2 ${rest} "192.0.2.7, 10.0.0.1"`,
+    `192.0.2.7 ${rest} "198.51.100.1"`,
+  ]) {
+    const { events, problems } = await read(line);
+    assert.equal([events[0]?.data.ip, problems], ['192.0.2.7', []], line);
+  }
+  assert.is((await read(`10.0.0.2 ${rest} "-"`)).events[0].data.ip, '10.0.0.2');
+  assert.match((await read(`example.com - ${rest}`)).problems[0], "expected a visitor's IP address");
+
+  await read(`a.example:80 ::1 ${rest}`, `a.example:443 ::1 ${rest}`, `b.example:80 ::1 ${rest}`, 'bad');
+  const refused = run('import.mjs', 'shop', 'some.log');
+  assert.is(await refused.ended, 1);
+  assert.match(refused.stderr, 'some.log has 2 virtual hosts, such as a.example and b.example. They all count as shop');
+});
+
 t.run();
