@@ -96,7 +96,7 @@ function keepStep(table: string, times: KeyTable | null, history: History | null
     const own = item.lent === undefined ? withValue(item, storable(item.value, 'the value')) : item;
     return kept(own, history?.add(item.key, spanOf(item), scope));
   };
-  // An output needs an event, and nothing reads that of a kept value.
+  // Every output needs an event. For a kept value, nothing reads it.
   const { cause: unread } = ownItem(context, 'kept', { value: null, key: '', timeMs: 0, id: name });
   const applyLazy = (result: LazyResult, scope: StepScope): readonly Output[] => {
     const { key, timeMs, window } = result;

@@ -1,5 +1,5 @@
 /**
- * Commits results, dead letters and moves to the index, in the order in which they came: as many in one transaction as have gathered
+ * Commits results, dead letters and waiting events, in the order in which they came: as many in one transaction as have gathered
  * during the one before.
  *
  * A transaction holds znodes, events for topics that can prepare, state, timers, dead letters, replies, and the offsets if the
@@ -417,14 +417,14 @@ export class Committer implements Commits, HeldCommits {
           ? []
           : result.events?.filter(({ topic }) => following.has(topic) || !topics.get(topic)?.isDurable);
       const own = later.slice(at, at + (outside?.length ?? 0));
-      const lost = areLettersStored ? [] : lettersOf(commit);
+      const unstored = areLettersStored ? [] : lettersOf(commit);
       at += own.length;
       const queue = intake.settings.by === 'partition' ? this : events[0]?.queue;
-      if (own.length + lost.length === 0 && !this.#publishing.has(queue)) done.push(commit);
+      if (own.length + unstored.length === 0 && !this.#publishing.has(queue)) done.push(commit);
       else
         this.#follow(
           queue,
-          () => this.#publish(commit, own, lost),
+          () => this.#publish(commit, own, unstored),
           () => this.#finish([commit], hasOffsets),
         );
     }
@@ -634,11 +634,11 @@ export class Committer implements Commits, HeldCommits {
     });
   }
 
-  async #publish(commit: Commit, events: readonly TopicEvent[], lost: readonly DeadLetter[]): Promise<void> {
+  async #publish(commit: Commit, events: readonly TopicEvent[], unstored: readonly DeadLetter[]): Promise<void> {
     const { topics, signal, letters } = this.#options;
     const undeliverable = this.#lettersFor(await topics.publishLater(events, signal, this.#patienceWith(commit)));
-    if (lost.length + undeliverable.length > 0)
-      await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // The pipeline has closed.
+    if (unstored.length + undeliverable.length > 0)
+      await letters.write([...unstored, ...undeliverable], signal).catch(() => {}); // The pipeline has closed.
   }
 
   /** An emitted event that is given up becomes a dead letter of its own. The event that emitted it counts as handled. */

@@ -121,7 +121,7 @@ export class BatchOutcomes {
 
   /**
    * If the commit is refused, the committer asks `blameResult` whether another run of the batch can do better. It can in two cases:
-   * - The batch has given up events, whose dead letters may be the cause. Each then runs by itself, and the executor gives it up.
+   * - The batch has given up events, whose dead letters may be the cause. Each of those events then runs alone, and the executor gives it up.
    * - A topic refuses what a result has led to. That result then fails alone (refused-results.ts).
    */
   #blameOf({ results }: BatchOutput, failed: GivenUpEvents): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
