@@ -38,6 +38,8 @@ export type TopicContent =
       readonly entries: readonly string[];
       /** The operators that have erased the keys. Their earlier records that the keys share with others go too. */
       readonly operators?: readonly string[];
+      /** The ids of such records that stay, because they are the latest of their entry, and other keys need them. */
+      readonly inUse?: readonly string[];
       /** No pipeline has taken the keys' events out of their packs, so other keys still need those. */
       readonly keepsPacks?: boolean;
     };
@@ -80,7 +82,7 @@ export function eventSelector(
       erased.has(event.partitionkey) &&
       content.pipelines.includes(deadLetterIn(event)?.pipeline ?? '') &&
       select(event.partitionkey);
-  const entries = new Set(content.entries);
+  const [entries, inUse] = [new Set(content.entries), new Set(content.inUse)];
   return (event, isAborted) => {
     const stored = readStoreEvent(event);
     if (stored?.type === 'waiting') {
@@ -92,7 +94,7 @@ export function eventSelector(
     if (entries.has(event.partitionkey ?? '')) return true;
     const change = readStateEvent(event);
     if (change !== null && isShared(change.key) && content.operators?.includes(change.operator))
-      return keysIn(change.value).filter((key) => erased.has(key) && select(key)).length > 0;
+      return !inUse.has(event.id) && keysIn(change.value).filter((key) => erased.has(key) && select(key)).length > 0;
     // Aborted entries are not listed. No reader ever sees them, so a guess does no harm.
     const name = isAborted === true ? change?.key : undefined;
     return name !== undefined && (prefix === undefined ? keys : [prefix]).some((key) => name.includes(key));

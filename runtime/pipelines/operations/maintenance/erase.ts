@@ -22,6 +22,7 @@ import {
   withSplitHandlers,
 } from '../../../../core/events/erase/erase-plan.ts';
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
+import { isShared, keysIn } from '../../../../core/events/operators/shared-entries.ts';
 import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { tableLeadsIn } from '../../../../core/events/state/kept-values.ts';
@@ -331,7 +332,7 @@ export class Erasure {
     for (const [topic, ends] of allEnds) {
       const found = this.#topics.get(topic);
       if (found === undefined || !names.includes(topic)) continue;
-      const content = found.type === 'state' ? await this.#stateContent(topic, left) : found;
+      const content = found.type === 'state' ? await this.#stateContent(topic, mode, left) : found;
       const request = {
         rule: { keys, ...(prefix !== undefined && { prefix }), content },
         ends,
@@ -356,30 +357,36 @@ export class Erasure {
     return { ...result, ...(notFound.length > 0 && { notFound }) };
   }
 
-  async #stateContent(topic: string, left: NotErased[]): Promise<TopicContent> {
-    const ofOperators = await this.#operatorEntries(topic, left);
+  async #stateContent(topic: string, mode: 'erase' | 'count', left: NotErased[]): Promise<TopicContent> {
+    const { inUse, ...ofOperators } = await this.#operatorEntries(topic, left);
     const { intake } = this.#sinks.find((sink) => sink.intake.store.topic.name === topic) ?? {};
     const keepsPacks = intake === undefined || intake.feed.backlog.hasOthers;
     const detail = `topic ${topic} keeps events that were read ahead for tenants or priorities, if it has any: erase again once a handler runs all partitions of its pipeline`;
     if (keepsPacks) left.push({ kind: 'pipeline', detail });
-    return { type: 'state', ...ofOperators, keepsPacks };
+    // A dry run has split nothing.
+    return { type: 'state', ...ofOperators, inUse: mode === 'erase' ? inUse : [], keepsPacks };
   }
 
   /** The entries that the keys have or once had, by their keys in the state topic. */
   async #operatorEntries(
     topic: string,
     left: NotErased[],
-  ): Promise<Record<'entries' | 'operators', readonly string[]>> {
+  ): Promise<Record<'entries' | 'operators' | 'inUse', readonly string[]>> {
     const { running, services } = this.#options;
     const { name = '' } = this.#configs.find(({ storedName }) => stateTopicOf(storedName) === topic) ?? {};
     const keyFinders = running.get(name)?.stages.sink?.sink.keys.entryKeyFinders;
-    if (keyFinders === undefined) return { entries: [], operators: [] };
+    if (keyFinders === undefined) return { entries: [], operators: [], inUse: [] };
     const [entries, removed] = [new Set<string>(), new Set<string>()];
+    // A key from `keyBy` passes no gate, so it may be in a new shared entry already (E717).
+    const inUse = new Map<string | undefined, string>();
     for await (const events of services.topics.get(topic)?.propagator.scan(services.closing) ?? []) {
       for (const event of events) {
         const change = readStateEvent(event);
         if (change === null) continue;
         if (!keyFinders.has(change.operator)) removed.add(change.operator);
+        if (isShared(change.key) && keysIn(change.value).some((key) => this.#keys.has(key)))
+          inUse.set(event.partitionkey, event.id);
+        else inUse.delete(event.partitionkey);
         const key = keyFinders.get(change.operator)?.(change.key) ?? null;
         if (key === null || !this.#keys.has(key)) continue;
         entries.add(event.partitionkey ?? '');
@@ -388,7 +395,8 @@ export class Erasure {
     }
     for (const operator of removed)
       left.push({ kind: 'operator', detail: `topic ${topic} keeps the entries of the removed operator ${operator}` });
-    return { entries: [...entries], operators: [...keyFinders.keys()].filter((name) => keyFinders.get(name) !== null) };
+    const operators = [...keyFinders.keys()].filter((name) => keyFinders.get(name) !== null);
+    return { entries: [...entries], operators, inUse: [...inUse.values()] };
   }
 
   /** Replies without a key are the oldest in their topic, so one read finds them. */
