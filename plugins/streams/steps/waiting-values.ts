@@ -27,14 +27,15 @@ export class WaitingValues {
   readonly #step: string;
   readonly #waitAlone: WaitAlone | undefined;
   readonly #onWait: () => void;
+  readonly #hasNewFormat: () => boolean;
   readonly #queues: CacheKind<Queue>;
   /** Null until a value has failed. */
   #held: WeakMap<StepState, HeldKeys> | null = null;
 
   /** @param onWait  called when the value that was released last has to wait again */
   constructor({ name, context }: StepSetup, onWait = (): void => {}) {
-    const mayGroup = groupsGate(context);
-    this.#queues = { create: (state, cache) => new Queue(state, cache, mayGroup) };
+    this.#hasNewFormat = groupsGate(context);
+    this.#queues = { create: (state, cache) => new Queue(state, cache, this.#hasNewFormat) };
     this.#step = name;
     this.#waitAlone = context.waitAlone;
     this.#onWait = onWait;
@@ -57,7 +58,9 @@ export class WaitingValues {
       cause: inheritedBy(given),
       isOriginal: true,
     };
-    this.#queueIn(scope.state).add(item, stored.dates === undefined ? this.#turnMsOf(timeMs, scope) : timeMs);
+    // Only the new format can store both a `Date` and a later turn.
+    const mayMove = stored.dates === undefined || this.#hasNewFormat();
+    this.#queueIn(scope.state).add(item, mayMove ? turnMsOf(timeMs, scope) : timeMs);
   }
 
   /** Null unless a key is held. */
@@ -118,12 +121,6 @@ export class WaitingValues {
     return true;
   }
 
-  /** A late value goes after the values that would have left before it came, if their target had been there. */
-  #turnMsOf(timeMs: number, { state, watermarkMs }: StepScope): number {
-    const isLate = this.#held?.has(state) === true && timeMs < watermarkMs;
-    return isLate && WAITING.firstMs(state) <= watermarkMs ? Math.floor(watermarkMs) : timeMs;
-  }
-
   #queueIn({ cache }: StepState): Queue {
     return (cache as BatchCache).of(this.#queues);
   }
@@ -131,6 +128,15 @@ export class WaitingValues {
   #firstQueued({ cache }: StepState): WaitingValue | undefined {
     return cache?.peek(this.#queues)?.values[0];
   }
+}
+
+/**
+ * A late value goes after the values that would have left before it came, if their target had been there.
+ * Only the table can tell, because no key is held after a restart.
+ */
+function turnMsOf(timeMs: number, { state, watermarkMs, earlierMs = watermarkMs }: StepScope): number {
+  const reachedMs = Math.max(watermarkMs, earlierMs);
+  return timeMs < reachedMs && WAITING.firstMs(state) <= reachedMs ? Math.floor(reachedMs) : timeMs;
 }
 
 function goesBefore({ timeMs, number }: WaitingValue, entry: TimedEntry): boolean {

@@ -71,6 +71,37 @@ for (const [kind, waiting] of Object.entries(WAITING)) {
     assert.equal([status()?.stall, topology.deadLetters('p')], [null, []]);
   });
 
+  t(`a late value with a Date overtakes no value of its key in ${kind}, and keeps its time and its Date`, async () => {
+    const { topology, out } = await begin((from) => {
+      const dated = from(numbers).map((value) => new Date(value));
+      const dates =
+        kind === 'lookup'
+          ? dated.lookup(from(prices)).map(({ left }) => left)
+          : dated.process<null, Date>({ handle: (date) => ({ emit: [date] }) });
+      return dates.map(ask).map((date, { time }) => [date.getTime(), new Date(time).toISOString()]);
+    });
+    const values = [at(10, 'cups', 1), at(12, 'cups', 2), at(5, 'cups', 3), at(11, 'cups', 4)];
+    for (const value of values) await topology.publish(numbers, value);
+    down.clear();
+    await topology.advance(60_000);
+    assert.equal(
+      out(),
+      values.map(({ data, time }) => `cups ${JSON.stringify([data, time])}`),
+    );
+  });
+
+  t(`a late value that has passed ${kind} overtakes no value of its key in a later step`, async () => {
+    const { topology, out } = await begin((from) =>
+      waiting(from)
+        .process<null, number>({ name: 'later', handle: (value) => ({ emit: [value] }) })
+        .map(ask),
+    );
+    await topology.publish(numbers, [at(10, 'cups', 1), at(12, 'cups', 2), at(5, 'cups', 3), at(11, 'cups', 4)]);
+    down.clear();
+    await topology.advance(60_000);
+    assert.equal(out(), ['cups 1', 'cups 2', 'cups 3', 'cups 4']);
+  });
+
   t(`no window behind ${kind} closes without a value that waits`, async () => {
     const { topology, out } = await begin((from) =>
       waiting(from)
@@ -246,6 +277,18 @@ for (const [name, call] of Object.entries(CALLS))
     down.clear();
     assert.equal(await totalAtTheEnd, [1, 2]);
   });
+
+t('a late value that is the first after a restart overtakes no value of its key', async () => {
+  const first = await withWaitingCups('late');
+  await first.pause('totals');
+  await first.publish(numbers, at(0, 'cups', 4));
+  await first.stop();
+  down.clear();
+  const app = await startIn('late');
+  await app.resume('totals');
+  await app.catchUp('totals');
+  assert.equal(await app.stateOf(totals, 'cups'), [1, 2, 4]);
+});
 
 t('an erase of its key ends the wait', async () => {
   const app = await withWaitingCups('erase');
