@@ -21,7 +21,8 @@ import { watchStrayRejections } from '../base/plugins/stray-rejections.ts';
 import { schemasOf } from '../base/schemas/schemas.ts';
 import type { Admission } from './catalog-access.ts';
 import { endPipelines } from './end-pipelines.ts';
-import { makePipeline, makeStages, type PipelineServices } from './make-pipeline.ts';
+import { makeAll } from './make-all.ts';
+import { makeStages, type PipelineServices } from './make-pipeline.ts';
 import { openStateTopics, openTopics } from './open-topics.ts';
 import type { PauseOptions } from './pauses.ts';
 import type { RunningPipelines } from './running-pipelines.ts';
@@ -62,10 +63,7 @@ export class Lifecycle {
       for (const topic of services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
       await openStateTopics(checked, services);
       await this.#running.checkConversions(checked);
-      for (const pipeline of checked.pipelines) {
-        const made = await makePipeline(pipeline, services);
-        this.#running.byName.set(made.name, made);
-      }
+      await makeAll(checked.pipelines, services, this.#running.byName);
     } finally {
       await endUnusedPools?.();
     }

@@ -44,6 +44,8 @@ export interface StreamServices extends StepServices, WriterServices {
   readonly rounds: Rounds;
   readonly discards: DiscardsByPipeline;
   readonly aroundCall?: AroundCall | undefined;
+  /** Only at a start: a definition calls it while its threads load, and continues once it resolves. */
+  readonly letOthersGo?: () => Promise<void>;
   readonly keepTopics: KeepTopics;
   readonly storedCopy: CopyServices['storedCopy'];
   /** The pipelines with a handler use these four too. */
@@ -123,7 +125,7 @@ export async function makeStreamRunner(
     stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
       ? (await import('../streams/threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)
       : undefined;
-  return await makeRunnerOn(wanted, (threads) =>
+  return await makeRunnerOn(wanted, services, (threads) =>
     makeOperatorRunner(
       {
         checked,
@@ -150,11 +152,13 @@ export async function makeStreamRunner(
 /** Only a runner's threads can tell whether they get the same steps. If not, it is replaced before it has loaded any state. */
 async function makeRunnerOn(
   threads: StepThreads | undefined,
+  { letOthersGo }: StreamServices,
   make: (threads: StepThreads | undefined) => Promise<OperatorRunner>,
 ): Promise<OperatorRunner> {
   const runner = await make(threads);
-  const fallback = await threads?.fallback?.();
-  if (fallback == null) return runner;
+  if (threads?.fallback === undefined) return runner;
+  const [fallback] = await Promise.all([threads.fallback(), letOthersGo?.()]);
+  if (fallback === null) return runner;
   await runner.close();
   return await make(fallback);
 }
