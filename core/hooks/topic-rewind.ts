@@ -25,6 +25,8 @@ export interface TopicRewind {
   storedMsOf(stored: StoredEvent, isForeign: boolean): number | null;
   /** Whether the topic replaces each record's timestamp, as with `LogAppendTime`. */
   stampsRecords(): Promise<boolean>;
+  /** How it removes events. Null if its broker does not say. If absent, it removes none. */
+  cleanup?(): Promise<{ readonly policy: 'delete' | 'compact' | 'both'; readonly retentionMs: number | null } | null>;
   /** By partition. */
   offsetsAt(place: TopicPlace, signal: AbortSignal): Promise<readonly number[]>;
   /** Sets a group's offsets without joining it. Its members can no longer commit what they have read. */

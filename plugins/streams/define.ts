@@ -3,6 +3,7 @@
 import { messageOf, type StepFlow } from 'threadkeeper/plugin';
 import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
 import { tableNameOf } from '../../core/kit/table-names.ts';
+import { backfillRecipe } from './backfill/recipe.ts';
 import { callsOf } from './builder.ts';
 import { describeSteps, type Graph, graphOf, typesOf } from './graph.ts';
 import { idFlowOf } from './ids.ts';
@@ -72,6 +73,7 @@ export function definePipeline<Streams extends Built>(
         hasCalls: nodes.some(({ kind }) => kind === 'mapAsync'),
         stepOptions,
         stepSummaries,
+        backfill: () => backfillRecipe(graph),
         stateless: graph.clock === null,
         flow: () => flow,
         create: (_, context) => operatorOf(graph, context),

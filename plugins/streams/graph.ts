@@ -4,7 +4,7 @@ import { ringHash } from 'threadkeeper/plugin';
 import type { StepOutline } from '../../core/events/operators/step-counts.ts';
 import type { Call } from './builder.ts';
 import { type Kind, kindOf } from './kinds.ts';
-import type { StepIdentity } from './step-state.ts';
+import type { Layout, StepIdentity } from './step-state.ts';
 import { type SourcePlan, withTombstones } from './steps/from.ts';
 import { takesTombstones } from './tombstones.ts';
 
@@ -243,6 +243,13 @@ export function typesOf(nodes: readonly Node[], { kind, plan, inputs }: Node): r
   if (!keepsType) return ownType === undefined ? null : [ownType];
   const all = nodes.filter(({ at }) => inputs.includes(at)).map((input) => typesOf(nodes, input));
   return all.includes(null) ? null : all.flatMap((types) => types ?? []);
+}
+
+/** What each partition's list of steps has to have. */
+export function layoutOf({ nodes, isMerged }: Graph): Layout<StepIdentity> {
+  const stateful = nodes.filter(({ plan }) => plan.hasState);
+  const steps = stateful.map(({ kind, name, isNamed, checksums }) => ({ kind, name, isNamed, checksums }));
+  return { isMerged, steps, tables: nodes.flatMap(({ plan, name }) => (plan.table === undefined ? [] : name)) };
 }
 
 /** For `status`. */

@@ -1,14 +1,14 @@
 /** Tells the runtime how to put the inputs of a definition in order. It passes their events on as they are. */
 
 import { type CloudEvent, type Generator, NonRetryableError, type StepRecipe } from 'threadkeeper/plugin';
+import type { MergedInput } from '../../core/hooks/merge-access.ts';
 import { type Graph, isGroupedTable, type Source } from './graph.ts';
 import { timeTextOf } from './item.ts';
 import type { SourcePlan } from './steps/from.ts';
 
 export function inputsRecipe(graph: Graph): StepRecipe<Generator> {
-  const { inputs, tables, sources, clock } = graph;
-  const plans = inputs.map((topic) => (sources.find(({ plan }) => plan.topic === topic) as Source).plan);
-  const merges = plans.map(({ topic, hasOwnTime }) => {
+  const { tables, clock } = graph;
+  const merges = plansOf(graph).map(({ topic, hasOwnTime }) => {
     return { topic, key: null, time: hasOwnTime ? 'time' : null, isTable: tables.includes(topic) };
   });
   return {
@@ -17,20 +17,28 @@ export function inputsRecipe(graph: Graph): StepRecipe<Generator> {
     flow: () => ({ merges }),
     create(_, { mergeTopics, checkpoint, signal, clock: system }) {
       if (mergeTopics === undefined) throw new NonRetryableError('a definition runs only in a pipeline');
-      const ordered = plans.map((plan) => {
-        const timeOf = (event: CloudEvent) => timeIn(plan, event, system.now());
-        return {
-          topic: plan.topic,
-          isTable: tables.includes(plan.topic),
-          aheadMs: isGroupedTable(graph, plan.topic) ? clock?.aheadMs : undefined,
-          convert: (event: CloudEvent) => event,
-          timeOf: plan.hasOwnTime ? timeOf : undefined,
-          isReadable: plan.hasSchema ? (event: CloudEvent) => timeOf(event) !== null : undefined,
-        };
-      });
+      const ordered = orderedInputsOf(graph, () => system.now());
       return mergeTopics({ inputs: ordered, idleMs: clock?.idleMs ?? null, checkpoint, signal });
     },
   };
+}
+
+export function orderedInputsOf(graph: Graph, now: () => number): readonly MergedInput[] {
+  return plansOf(graph).map((plan) => {
+    const timeOf = (event: CloudEvent) => timeIn(plan, event, now());
+    return {
+      topic: plan.topic,
+      isTable: graph.tables.includes(plan.topic),
+      aheadMs: isGroupedTable(graph, plan.topic) ? graph.clock?.aheadMs : undefined,
+      convert: (event: CloudEvent) => event,
+      timeOf: plan.hasOwnTime ? timeOf : undefined,
+      isReadable: plan.hasSchema ? (event: CloudEvent) => timeOf(event) !== null : undefined,
+    };
+  });
+}
+
+function plansOf({ inputs, sources }: Graph): readonly SourcePlan[] {
+  return inputs.map((topic) => (sources.find(({ plan }) => plan.topic === topic) as Source).plan);
 }
 
 /** Null if reading it throws. The step `from` reads the event again, and then makes the dead letter. */

@@ -21,6 +21,7 @@ export type {
 import '../kit/empty-context.ts';
 import '../events/shared/seams.ts';
 
+export type { BackfillOptions, BackfillReport } from '../../core/events/backfill/report.ts';
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
 export type { EraseOptions, EraseResult, KeysToErase, NotErased } from '../../core/events/erase/erase-plan.ts';
 export type {

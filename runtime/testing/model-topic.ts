@@ -117,6 +117,10 @@ export class ModelTopic implements Propagator {
     storedMsOf: ({ partition, offset }, isForeign) =>
       isForeign ? null : (this.#options.cleanup?.partitions[partition]?.timeMsAt(offset) ?? null),
     stampsRecords: async () => false,
+    cleanup: async () => {
+      const { cleanup: policy = 'delete', retentionMs = null } = this.#options.cleanup?.settings ?? {};
+      return { policy, retentionMs };
+    },
     offsetsAt: async (place) => this.disk.map((_, partition) => this.offsetAt(partition, place)),
     moveGroup: async ({ group, offsets }) => {
       for (const [partition, offset] of offsets.entries())

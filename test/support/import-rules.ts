@@ -72,7 +72,7 @@ const PIPELINE_FOLDERS = grouped({
   sink: '*',
   streams: 'tables calls operators growth feeders inputs threads worker-side',
   lifecycle: '*',
-  operations: 'reload reprocess notices keys time maintenance',
+  operations: 'reload reprocess notices keys time backfill maintenance',
 });
 const APP_FOLDERS = grouped({
   config: 'access zoo-cfg * live',
@@ -152,6 +152,9 @@ const OF_OPERATORS = [
 /** A definition is one operator that runs others, so it needs more of the engine than they do. */
 const OF_STREAMS = [
   'core/events/scheduling/poison.ts',
+  'core/events/backfill/',
+  'core/hooks/backfill-access.ts',
+  'core/hooks/merge-access.ts',
   'core/hooks/step-calls.ts',
   'core/hooks/step-error.ts',
   'core/kit/fields.ts',

@@ -11,6 +11,8 @@ import type { Reply } from './reply.ts';
 export type KeptChange = (
   | { readonly type: 'value'; readonly text: string | null; readonly rankMs: number }
   | { readonly type: 'expiry' }
+  /** From a backfill. It wins whatever the ranks are. */
+  | { readonly type: 'replace'; readonly text: string | null }
   /** Sets or deletes an entry of the key's history. */
   | { readonly type: 'window'; readonly name: string; readonly text: string | null }
   | { readonly type: 'set'; readonly change: StateChange; readonly replyId: string }
@@ -25,8 +27,8 @@ export type KeptChanges = ReadonlyMap<string, { readonly from: number; readonly 
 /** What a change does. It leaves alone whatever is absent here. */
 export interface KeptEffect {
   readonly text?: string | null;
-  /** The rank for the note of a deletion. */
-  readonly deletedMs?: number;
+  /** The rank for the note of a deletion. Null removes that note. */
+  readonly deletedMs?: number | null;
   readonly reply?: Reply;
 }
 
@@ -44,6 +46,7 @@ export function effectOf(change: KeptChange, text: string | null, deletedMs: () 
   if (change.type === 'set') return effectOfSet(change, text);
   if (change.type === 'window') return {};
   if (change.type === 'expiry') return { text: null };
+  if (change.type === 'replace') return { text: change.text, deletedMs: null };
   if (!wins(change.rankMs, text === null ? deletedMs() : rankIn(text))) return {};
   return change.text === null ? { text: null, deletedMs: change.rankMs } : { text: change.text };
 }

@@ -89,6 +89,12 @@ export function storedKeyOf(table: string, key: string): string {
   return table === '' && !key.startsWith(TABLE_LEAD) ? key : `${TABLE_LEAD}${table}/${key}`;
 }
 
+/** Where the stored keys of a table are. */
+export function keyRangesOf(table: string): readonly Omit<KeyRange, 'limit'>[] {
+  const led = { from: `${TABLE_LEAD}${table}/`, before: `${TABLE_LEAD}${table}0` };
+  return table === '' ? [{ from: '', before: TABLE_LEAD }, led] : [led];
+}
+
 /** Undoes `storedKeyOf`. Any other key is one of the table ''. */
 export function placeOfKey(stored: string): { readonly table: string; readonly key: string } {
   const [lead = '', table = ''] = (stored.startsWith(TABLE_LEAD) && LEAD_AND_TABLE.exec(stored)) || [];
@@ -148,6 +154,11 @@ export function mayBeTooLarge(charsMax: number): boolean {
 export function rankIn(text: string): number | null {
   const rankMs = Number.parseFloat(text.slice(text.lastIndexOf(BEFORE_RANK) + BEFORE_RANK.length));
   return Number.isNaN(rankMs) ? null : rankMs;
+}
+
+/** The part of such a text that is the same for equal values. */
+export function valueTextIn(text: string): string {
+  return text.slice(0, text.lastIndexOf(BEFORE_RANK));
 }
 
 /** The name of a window's entry in a history, so those sort by their start. */

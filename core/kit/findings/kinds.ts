@@ -235,6 +235,13 @@ export const FINDING_KINDS = {
     advice: 'Fix what the plugin reports.',
     subject: 'a plugin',
   },
+  'backfill-unfinished': {
+    level: 'warn',
+    label: 'Backfill unfinished',
+    means:
+      'A crash or a fault has interrupted a backfill while it switched. Each key has its old value or its new one.',
+    advice: 'Repeat it: `threadkeeper events backfill PIPELINE`.',
+  },
   'retention-loss': {
     level: 'warn',
     label: 'Events removed unread',

@@ -16,7 +16,7 @@ export interface Notice {
   readonly detail: string;
   /** What to do if you did not mean it. */
   readonly advice: string;
-  /** Only for a reprocess: how many offsets it has read again, and how many it has to. */
+  /** Only for a reprocess or a backfill: how many offsets it has read again, and how many it has to. */
   readonly progress?: { readonly done: number; readonly total: number };
 }
 
@@ -178,6 +178,16 @@ export const NOTICE_KINDS = {
   reprocessing: {
     label: 'Reprocess',
     advice: 'Its state and its results are incomplete until it has caught up.',
+    isLogged: 'never',
+  },
+  'lacks-past': {
+    label: 'Table lacks the past',
+    advice: 'To compute it from the stored events, run: threadkeeper events backfill PIPELINE',
+    isLogged: 'once',
+  },
+  backfilling: {
+    label: 'Backfill',
+    advice: 'Its tables keep their old values until it switches.',
     isLogged: 'never',
   },
 } as const satisfies Record<string, NoticeKind>;

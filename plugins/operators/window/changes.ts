@@ -100,6 +100,13 @@ export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFac
   };
 }
 
+/** For a state that lacks the events from before this time. */
+export function lackedPast(layout: Layout, fromMs: number): Change {
+  const gapMs = layout.session?.gapMs ?? null;
+  const startsByMs = fromMs + (gapMs ?? 0) - 1;
+  return { unlabelled: layoutOf(layout), gapMs, startsByMs, endsByMs: null, untilMs: startsByMs + spanOf(layout) };
+}
+
 /** The names of those that a change has touched. If it has changed more than some aggregates, that is all of them. */
 export function aggregatesChanged(change: Change | null, after: Layout): readonly string[] {
   const before = change?.unlabelled ?? after;

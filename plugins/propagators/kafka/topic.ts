@@ -136,6 +136,12 @@ class KafkaTopic implements Propagator {
   readonly rewind: Propagator['rewind'] = {
     storedMsOf: ({ timeMs = null }, isForeign) => (isForeign ? null : timeMs),
     stampsRecords: async () => (await this.#cluster.configs())?.['message.timestamp.type'] === 'LogAppendTime',
+    cleanup: async () => {
+      const { 'retention.ms': ms, 'cleanup.policy': policies } = (await this.#cluster.configs()) ?? {};
+      if (policies === undefined) return null;
+      const policy = !policies.includes('compact') ? 'delete' : policies.includes('delete') ? 'both' : 'compact';
+      return { policy, retentionMs: Number(ms) > 0 ? Number(ms) : null };
+    },
     offsetsAt: async (place, signal) => {
       const all = [...(await this.#layout(signal)).partitions.keys()];
       const ask = () => offsetsAtPlace(this.#cluster, all, place);

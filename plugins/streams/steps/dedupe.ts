@@ -24,6 +24,7 @@ export const dedupe = {
     return {
       name,
       hasState: true,
+      past: { reachMs: withinMs },
       comparesIds: identityOf === null,
       create(setup) {
         const { context, parents } = setup;

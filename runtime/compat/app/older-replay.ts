@@ -1,4 +1,4 @@
-/** What a caller learns if the process that runs a pipeline lacks `advanceTime`, or an option of `reprocess`. It has changed nothing then. */
+/** What a caller learns if the process that runs a pipeline lacks `advanceTime`, `backfill`, or an option of `reprocess`. It has changed nothing. */
 
 import { messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
@@ -9,7 +9,16 @@ const WHO = 'the process that runs the pipeline';
 
 /** For `catch`. */
 export function explainLackedAdvance(error: unknown): never {
-  throw lacksRoute(error) || lacksRoute(propertiesOf(error).cause) ? tooOld(WHO, 'advanceTime') : error;
+  throw explained(error, 'advanceTime');
+}
+
+/** For `catch`. */
+export function explainLackedBackfill(error: unknown): never {
+  throw explained(error, 'backfill');
+}
+
+function explained(error: unknown, call: string): unknown {
+  return lacksRoute(error) || lacksRoute(propertiesOf(error).cause) ? tooOld(WHO, call) : error;
 }
 
 /** For `catch`. That refusal has no code of its own. */

@@ -131,6 +131,8 @@ export interface HealthSigns {
   readonly retentionLoss?: RetentionLoss & { readonly isTimed: boolean };
   /** @internal Why its operators wait for a deploy or a reprocess. */
   readonly heldBecause?: string;
+  /** The tables whose backfill was interrupted in its switch. */
+  readonly unfinishedBackfill?: readonly string[];
   /** Which open state a growth of its topic has split lately. */
   readonly splitState?: string;
   readonly heldSchedules?: readonly HeldSchedule[];

@@ -12,6 +12,7 @@ import { importedEntries } from '../../../core/compat/kept-deletions.ts';
 import { type EntryChanges, parseEntryChanges } from '../../../core/events/entries/entries.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
+import { FencedError } from '../../../core/events/results/failure.ts';
 import { effectOf, type KeptChange } from '../../../core/events/results/kept-changes.ts';
 import type { Reply } from '../../../core/events/results/reply.ts';
 import {
@@ -136,6 +137,22 @@ export class KeptRecords implements CommitPart {
     });
     onChange();
     return raceAbort(settled, signal);
+  }
+
+  /** For a backfill, in the process that has all homes. @returns whether these changes are committed */
+  replace(changes: readonly { readonly key: string; readonly change: KeptChange }[]): Promise<boolean> {
+    const count = changes.reduce((sum, { change }) => sum + 1 + this.#recordsOf(change), 0);
+    const settled = new Promise<boolean>((onSettled) => {
+      this.#commit({ what: 'the values of a backfill', isRetried: false, onSettled }, count, (draft) =>
+        changes.flatMap(({ key, change }) => {
+          const drafted = this.#keyIn(draft, key);
+          if (!this.#claim(drafted.home, draft)) throw new FencedError('a partition has moved');
+          return this.#apply(change, drafted, draft);
+        }),
+      );
+    });
+    this.#options.onChange();
+    return raceAbort(settled, this.#options.signal);
   }
 
   /** Applies the changes that were forwarded to this process. */

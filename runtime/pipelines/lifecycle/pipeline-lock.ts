@@ -4,6 +4,7 @@
  *     run       one holder at a time, in the order of the calls. A second reload is refused instead of queued
  *     redrive   one for each pipeline, beside any holder but an erase or a reprocess: it could bring back a dead letter that it has already read
  *     copy      the whole of a move's command, beside any holder but those two: the copy would keep what that removes
+ *     beside    a backfill until its switch. It ends before a holder begins that changes what it reads or replaces
  *     heldFor   lasts for a whole move, across calls, and refuses everything that would write
  */
 
@@ -17,12 +18,21 @@ type Holder =
   | 'a growth'
   | 'a seek'
   | 'a reprocess'
+  | 'a backfill'
   | 'a conversion'
   | 'a change of the catalog'
   | 'a handover of a generator';
 
 /** They delete what a redrive or the copy of a move would bring back. */
 const DELETING: ReadonlySet<Holder | undefined> = new Set(['an erase', 'a reprocess']);
+
+const HARMLESS: ReadonlySet<Holder> = new Set([
+  'a dry run',
+  'a backfill',
+  'a conversion',
+  'a change of the catalog',
+  'a handover of a generator',
+]);
 
 export class PipelineLock {
   /** Why a move has stopped the pipelines; null if none has. */
@@ -31,6 +41,7 @@ export class PipelineLock {
   /** The first holds the lock, and the others wait. */
   readonly #claims: { readonly holder: Holder; readonly released: Promise<void> }[] = [];
   readonly #redrives = new Set<string>();
+  readonly #beside = new Set<(holder: Holder) => Promise<void>>();
   #copies = 0;
   readonly #log: (text: string) => void;
 
@@ -54,6 +65,8 @@ export class PipelineLock {
           throw new Error(`pipeline ${busy} has a redrive in progress: wait until it finishes`);
         if (DELETING.has(holder) && this.#copies > 0)
           throw new Error('events move is copying topics: wait until it finishes');
+        if (this.#beside.size > 0 && !HARMLESS.has(holder))
+          await Promise.all(Array.from(this.#beside, (end) => end(holder)));
         return await task();
       } finally {
         this.#claims.shift();
@@ -61,6 +74,12 @@ export class PipelineLock {
     });
     this.#claims.push({ holder, released: this.#queue.settled() });
     return await result;
+  }
+
+  /** Call it while you hold the lock. @param end  resolves once your work has ended, and never rejects @returns what to call when you are done */
+  beside(end: (holder: string) => Promise<void>): () => void {
+    this.#beside.add(end);
+    return () => this.#beside.delete(end);
   }
 
   async redrive<Result>(pipeline: string, task: () => Promise<Result>): Promise<Result> {

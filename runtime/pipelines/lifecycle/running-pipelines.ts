@@ -27,6 +27,7 @@ import type { CheckedConfig, WrapHandler } from '../base/config/check-pipelines.
 import type { Config, PipelineConfig } from '../base/config/pipeline-config.ts';
 import type { GeneratorLease, SharingNames } from '../base/config/sharing.ts';
 import { MemoryWatch } from '../base/memory/memory-watch.ts';
+import type { HealthSigns } from '../base/pipeline-status.ts';
 import type { PluginLoader } from '../base/plugins/plugin-loader.ts';
 import { JoinedPublishes } from '../base/topics/joined-publishes.ts';
 import type { Topic } from '../base/topics/topic.ts';
@@ -121,6 +122,8 @@ export class RunningPipelines {
   readonly ended = sharedAbort();
   /** Ends all waiting. */
   readonly closing = sharedAbort();
+  /** operations/backfill sets it. */
+  backfillSignsOf: (pipeline: string) => HealthSigns = () => ({});
   /** Undefined until a configuration has a definition. */
   converter: Converter | undefined;
   /** Calls of `publish` and `request` whose events are not in their durable topic yet. */

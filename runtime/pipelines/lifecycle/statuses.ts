@@ -56,7 +56,11 @@ export class Statuses {
     const own = checked.pipelines.find(({ config }) => config.name === name);
     const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
     const inputWait = this.#running.feederWaits?.longWaitOf(pipeline) ?? null;
-    const base = pipeline.status(inputWait === null ? signs : { ...signs, inputWait });
+    const base = pipeline.status({
+      ...signs,
+      ...(inputWait !== null && { inputWait }),
+      ...this.#running.backfillSignsOf(name),
+    });
     const staged = { ...base, ...this.#streamStatusOf(pipeline, base) };
     const counted = this.#inputWatchOf(pipeline).applyTo(staged, own?.config.storedName ?? name);
     const nowMs = services.seams.clock.elapsedMs();

@@ -40,6 +40,8 @@ type LoopedSink = SinkState & Flow & Pick<IntakeReader, 'followDecisions'>;
 export class SinkLoop {
   /** While this is true, operators start nothing. */
   isErasingEntries = false;
+  /** Counts the callers of `whileStill`. The operators start nothing for them either. */
+  stills = 0;
   /** Counts the callers that wait for `isQuiet`. */
   quietWaits = 0;
   readonly #sink: LoopedSink;
@@ -169,12 +171,13 @@ export class SinkLoop {
     const { disk, entries, executor } = this.#parts;
     const allowed = disk.step(now.elapsedMs);
     const { calls } = this.#parts.options.runner;
-    const isFree = !entries.isFull && !this.isErasingEntries && !this.#sink.growth?.isHolding;
+    const isFree = !entries.isFull && !this.isErasingEntries && this.stills === 0 && !this.#sink.growth?.isHolding;
     const isOpen = isFree && !this.#sink.isPaused;
     pass.waitsForDisk = allowed !== 'everything';
     pass.mayStart = isOpen && !pass.waitsForDisk;
     if (pass.mayStart) this.#takeRelease();
-    calls?.step(isOpen && allowed !== 'nothing');
+    // A backfill may need the slots of the calls that wait for their retry.
+    calls?.step(isOpen && allowed !== 'nothing', this.stills > 0);
     if (isFree && allowed !== 'nothing' && (isOpen ? this.#tick === 'waiting' : this.#finishesCalls))
       executor.start(now);
     else executor.allowRanges();
@@ -231,7 +234,7 @@ export class SinkLoop {
   /** Whether nothing is being handled or committed. Events may still wait. */
   get isQuiet(): boolean {
     if (!this.#sink.isAttached) return true;
-    if (!this.#parts.committer.isIdle) return false;
+    if (!this.#parts.committer.isIdle || this.stills > 0) return false;
     if (this.#parts.committer.isSuspended) return true;
     return !this.isHandling && this.#parts.tasks?.isQuiet !== false && !this.#parts.options.runner.calls?.isBusy;
   }

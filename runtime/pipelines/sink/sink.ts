@@ -13,7 +13,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Scheduler } from '../../../core/events/scheduling/scheduler.ts';
 import { instantOf } from '../../events/shared/seams.ts';
-import { idleTimer, within } from '../../kit/race-abort.ts';
+import { idleTimer, raceAbort, within } from '../../kit/race-abort.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
 import type { HoldView } from '../base/handler/handler-runner.ts';
@@ -152,7 +152,27 @@ export class Sink implements IntakeReader {
   /** Resolves once no batch, tick or erase is under way, or on closing. Operators must not take what follows for silence. */
   async untilOperatorsRest(): Promise<void> {
     this.#options.runner.recall();
-    await this.#loop.until(() => !this.#loop.isHandling && !this.#loop.isErasingEntries && this.parts.committer.isIdle);
+    await this.#loop.until(() => this.#areOperatorsAtRest && this.#loop.stills === 0);
+  }
+
+  get #areOperatorsAtRest(): boolean {
+    return !this.#loop.isHandling && !this.#loop.isErasingEntries && this.parts.committer.isIdle;
+  }
+
+  /** For a backfill: does the work between two batches, once all earlier ones are committed. A stop waits for it as for a batch. */
+  async whileStill<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
+    this.#loop.stills += 1;
+    try {
+      await raceAbort(
+        this.#loop.until(() => this.#areOperatorsAtRest),
+        signal,
+      );
+      this.closing.throwIfAborted();
+      return await work();
+    } finally {
+      this.#loop.stills -= 1;
+      this.onChange();
+    }
   }
 
   /** See `SinkLoop`. */

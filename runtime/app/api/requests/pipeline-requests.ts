@@ -59,6 +59,7 @@ export const PIPELINE_REQUESTS = {
   'pipelines.cancel': plain('cancel', (cancelled) => ({ cancelled })),
   'pipelines.setState': plain('setState', () => ({})),
   'pipelines.reprocess': plain('reprocess', (report) => report),
+  'pipelines.backfill': plain('backfill', (report) => report),
   'pipelines.advance': plain('advanceTime', (report) => report),
   erase: plain('erase', (result) => result),
   'pipelines.drain': answered(

@@ -4,6 +4,7 @@
  */
 
 import type { Observable } from 'rxjs';
+import type { BackfillOptions, BackfillReport } from '../../../../core/events/backfill/report.ts';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { EntriesOptions, Entry } from '../../../../core/events/entries/entries.ts';
 import { copyData } from '../../../../core/events/envelope/data-copy.ts';
@@ -38,7 +39,7 @@ import type { StateUpdate, StateUpdatesOptions } from '../../../../core/events/s
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { type HistoryRef, type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
-import { explainLackedAdvance, explainLackedOption } from '../../../compat/app/older-replay.ts';
+import { explainLackedAdvance, explainLackedBackfill, explainLackedOption } from '../../../compat/app/older-replay.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { filter, takeWhile } from '../../../kit/rxjs.ts';
@@ -61,6 +62,7 @@ export interface RuntimeOperations
     | 'states$'
     | 'historyOf'
     | 'reprocess'
+    | 'backfill'
     | 'advanceTime'
     | 'pauseAbsent'
     | 'removeRuns'
@@ -674,6 +676,33 @@ export abstract class Operations {
       );
     const wanted = { ...(downstream !== false && { downstream }), ...(countLate !== false && { countLate }) };
     return await this.perform('reprocess', { pipeline, from, dryRun, ...wanted }).catch(explainLackedOption);
+  }
+
+  /**
+   * Computes a table of a definition again from its stored inputs, while the definition runs on. Call it after a deploy has added the
+   * table or corrected its rule, or after an import. Reads give the old values until it switches, and the new ones once it resolves.
+   * It emits nothing. Tables that share a step with state are computed together.
+   * @param kept  a table, or a definition for all its tables
+   * @throws RangeError with the cause and the way out, if it could not compute a value again; Error if something ends it
+   *
+   * @example
+   * import { definePipeline } from 'threadkeeper/streams';
+   * const visits = definePipeline('visits', (from) => from('pages').scan((count) => count + 1, 0).keep());
+   * const counting = await testTopology({ propagator: 'log', handlers: [visits] });
+   * await counting.publish('pages', [{ type: 'view', partitionkey: 'ada' }]);
+   * await counting.setState('visits', 'ada', { state: 7 });
+   * (await counting.backfill(visits)).changed; // → 1
+   * await counting.stateOf(visits, 'ada'); // → 1
+   * await counting.close();
+   */
+  async backfill(kept: PipelineRef<unknown>, options: BackfillOptions = {}): Promise<BackfillReport> {
+    const { from, skipFailed, signal, dryRun, ...others } = options;
+    // A misspelled `dryRun` would replace the values.
+    if (typeof options !== 'object' || Object.keys(others).length > 0)
+      throw new TypeError(`expected the options from, skipFailed, signal and dryRun, found ${JSON.stringify(options)}`);
+    signal?.throwIfAborted();
+    const params = { pipeline: pipelineName(kept), from: copyData(from, 'shared'), skipFailed, dryRun };
+    return await this.perform('backfill', params, signal).catch(explainLackedBackfill);
   }
 
   /**

@@ -19,6 +19,7 @@ import {
   json,
   list,
   number,
+  object,
   oneOf,
   optional,
   record,
@@ -27,6 +28,7 @@ import {
   znodePath,
 } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { StandardIssue } from '../../../../core/kit/standard-schema.ts';
 import { observeLater } from '../../../kit/observe-later.ts';
 import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
@@ -52,6 +54,8 @@ const query = maybe(json());
 const path = znodePath();
 const version = number({ min: -1, max: 2 ** 31 - 1, whole: true });
 const znodeWrite = { path, text: textLike({ expected: 'a string', pattern: /^/ }), version: maybe(version) };
+const eventTime = number({ min: -ADVANCE_MS_MAX, max: ADVANCE_MS_MAX, whole: true });
+const backfillStart = object({ timeMs: eventTime });
 export const page = {
   prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
   after: optional(text()),
@@ -167,7 +171,7 @@ const operations = {
   ),
 
   advanceTime: change(
-    { pipeline, toMs: number({ min: -ADVANCE_MS_MAX, max: ADVANCE_MS_MAX, whole: true }), dryRun: maybe(flag(false)) },
+    { pipeline, toMs: eventTime, dryRun: maybe(flag(false)) },
     {
       inStop: 'repeats',
       followsPublishes: true,
@@ -371,9 +375,24 @@ const operations = {
       run: ({ pipeline, from, ...flags }, { pipelines, allProcesses }) => {
         if (from !== undefined && place.read(from, [], []) === undefined)
           throw new TypeError(`from: expected ${place.expected}, found ${JSON.stringify(from)}`);
-        for (const [name, value] of Object.entries(flags))
-          if (value !== undefined && typeof value !== 'boolean') throw new TypeError(`${name}: expected true or false`);
+        checkFlags(flags);
         return (allProcesses ?? pipelines.maintenance).reprocess(pipeline, { from, ...flags });
+      },
+    },
+  ),
+
+  /** A repeat would call its services again, so that is left to the caller. `pipeline` may name a table. */
+  backfill: change(
+    { pipeline, from: maybe(backfillStart), skipFailed: maybe(flag(false)), dryRun: maybe(flag(false)) },
+    {
+      inStop: 'waits',
+      followsPublishes: true,
+      run({ pipeline, from, ...flags }, { pipelines, allProcesses }, signal) {
+        const issues: StandardIssue[] = [];
+        if (from !== undefined) backfillStart.read(from, [], issues);
+        if (issues.length > 0) throw new TypeError(`from: expected { timeMs }, found ${JSON.stringify(from)}`);
+        checkFlags(flags);
+        return (allProcesses ?? pipelines.maintenance).backfill(pipeline, { from, ...flags, signal });
       },
     },
   ),
@@ -469,6 +488,12 @@ const feeds = {
     },
   ),
 };
+
+/** A string such as `'false'` must not decide whether state is replaced. */
+function checkFlags(flags: object): void {
+  for (const [name, value] of Object.entries(flags))
+    if (value !== undefined && typeof value !== 'boolean') throw new TypeError(`${name}: expected true or false`);
+}
 
 export function peeksOf(pipeline: string, { pipelines, allProcesses }: OperationHost): Peeks {
   if (!allProcesses) return pipelines.keys.peeksOf(pipeline);

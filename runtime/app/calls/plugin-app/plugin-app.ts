@@ -45,7 +45,7 @@ type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
 /** Beside `close`, these are only for `runsOf`. */
 type HiddenCall = 'close' | `peek${string}` | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`;
 /** Every app has these, but a user's fake need not. */
-type OptionalCall = 'advanceTime' | 'historyOf';
+type OptionalCall = 'advanceTime' | 'historyOf' | 'backfill';
 
 // `core` cannot import these types, so it declares the interface without members.
 declare module '../../../../core/hooks/define.ts' {

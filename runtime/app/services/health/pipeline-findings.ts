@@ -1,5 +1,6 @@
 /** The part of the verdict (findings.ts) that judges one pipeline in one process. If you change a limit, also change its text in kinds.ts. */
 
+import { commandsFor } from '../../../../core/events/backfill/step-notes.ts';
 import { hangLimitMs, isStalled } from '../../../../core/events/progress/call-ends.ts';
 import type { FailureStreak } from '../../../../core/events/scheduling/failure-streaks.ts';
 import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
@@ -153,7 +154,12 @@ function redriveAdvice(eventTime: PipelineStatus['eventTime']): string {
   return eventTime === undefined ? ADVICE.deadLetters : ADVICE.timedDeadLetters;
 }
 
-function* ofStreams({ signs = {} }: PipelineStatus): Problems {
+function* ofStreams({ name, signs = {} }: PipelineStatus): Problems {
+  const { unfinishedBackfill: tables } = signs;
+  if (tables !== undefined) {
+    const detail = `a backfill was interrupted in its switch, so ${tables.join(', ')} may have old values beside new ones`;
+    yield ['backfill-unfinished', detail, { advice: `Repeat it: \`${commandsFor(tables, name)}\`.` }];
+  }
   if (signs.splitState !== undefined) yield ['split-state', signs.splitState];
   if (signs.inputWait !== undefined) yield ['input-waits', signs.inputWait];
   if (signs.discarding !== undefined) yield ['discards', signs.discarding, { advice: signs.discardAdvice }];

@@ -3,6 +3,7 @@
  * process mirrors it. What only the owner of a partition knows or can do is a call in `responsesOf`.
  */
 
+import type { BackfillOptions, BackfillReport } from '../../../../core/events/backfill/report.ts';
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { TaskPage, TaskPageRequest } from '../../../../core/events/results/key-tasks.ts';
@@ -45,6 +46,7 @@ import type { ProcessSigns } from '../health/process-reports.ts';
 import { type ProcessReport, type ProcessStatus, reportOf, reportOfOne } from '../health/process-reports.ts';
 import { announceWritePause } from './outside-writes.ts';
 import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
+import { SharedBackfill } from './shared-backfill.ts';
 import { asOnlyLeader, SharedErase } from './shared-erase.ts';
 import { SharedLetters } from './shared-letters.ts';
 
@@ -91,6 +93,7 @@ function responsesOf(
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
     /** A release has this call if it knows `downstream`, `countLate` and `advanceTime`. */
     knowsReplay: (_pipeline: string) => true,
+    hasPartitions: (pipeline: string) => host.pipelines.maintenance.backfills.hasPartitions(pipeline),
     isAtRest: (pipeline: string) => host.pipelines.statuses.isAtRest(pipeline),
     closeDue: (request: ClosingRequest) => host.pipelines.maintenance.time.closeOwn(request),
     countDue: (request: DueRequest) => host.pipelines.maintenance.time.countOwnDue(request),
@@ -121,6 +124,7 @@ export class AllProcesses implements OtherProcesses {
   readonly #calls: () => ProcessCalls;
   readonly #znodes: ZnodesWithChildren;
   readonly #erase: SharedErase;
+  readonly #backfill: SharedBackfill;
   readonly #responses: ReadonlyMap<string, (params: never, signal: AbortSignal) => unknown>;
 
   constructor(host: PipelinesHost, { calls, znodes, log, signs, topicsBeside }: AllProcessesOptions) {
@@ -136,12 +140,16 @@ export class AllProcesses implements OtherProcesses {
     this.#calls = calls;
     this.#znodes = znodes;
     this.#erase = new SharedErase(host, { calls, log, topicsBeside: (names) => topicsBeside(names, eventZnodes) });
+    const findOwners = (pipeline: string) => this.ask('others', 'hasPartitions', pipeline);
+    this.#backfill = new SharedBackfill(host, { calls, findOwners, letters: this.letters });
     const report = async (only: string | null): Promise<ProcessReport> => {
       await this.measureWork(only ?? undefined);
       if (only !== null) return reportOfOne(host.pipelines, host.liveConfig, only);
       return { ...(await reportOf(host.pipelines, host.liveConfig)), ...(await signs()) };
     };
-    this.#responses = new Map(Object.entries({ ...responsesOf(host, sampler, report), ...this.#erase.responses }));
+    this.#responses = new Map(
+      Object.entries({ ...responsesOf(host, sampler, report), ...this.#erase.responses, ...this.#backfill.responses }),
+    );
   }
 
   async close(): Promise<void> {
@@ -240,6 +248,10 @@ export class AllProcesses implements OtherProcesses {
   reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
     const run = () => this.#host.pipelines.maintenance.reprocess(pipeline, options);
     return options.dryRun === true ? run() : asOnlyLeader(this.#calls(), run);
+  }
+
+  backfill(table: string, options: BackfillOptions): Promise<BackfillReport> {
+    return this.#backfill.run(table, options);
   }
 
   async stopOthers(request: StopRequest): Promise<string> {

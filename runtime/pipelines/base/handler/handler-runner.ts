@@ -105,7 +105,7 @@ export interface RunnerCalls {
   /** The step whose call a partition waits for; null if none waits. */
   readonly awaitedStep: string | null;
   /** Call it after each change. @param mayBegin  if not, events that have begun continue, but without retries */
-  step(mayBegin: boolean): void;
+  step(mayBegin: boolean, retriesAnyway?: boolean): void;
   /** Begins the calls of its queue's next event. @returns whether the queue has to wait for them, and is held until then */
   holds(next: PendingEvent): boolean;
   /** How many events in a row may start, from this one. */

@@ -50,6 +50,34 @@ export function openPartitionStore(
   return openFirstFree((number) => join(directory, `${pipeline}@${'0'.repeat(number)}${partition}`), onDamage);
 }
 
+/** The stores of a backfill have the numbers from here on, which no other store reaches. */
+const FIRST_SCRATCH = 9_000_000;
+
+/** An empty store that nothing will open again. @returns also what closes and deletes it */
+export async function openScratchStore({ directory, pipeline }: Omit<StoreFolder, 'log'>, number: number) {
+  const folder = join(directory, `${pipeline}@${FIRST_SCRATCH + number}`);
+  await removeStore(folder);
+  return {
+    store: await openStore({ directory: folder, cacheBytes: storeCacheBytes() }),
+    remove: () => removeStore(folder),
+  };
+}
+
+/** Removes those that a crash has left. */
+export async function removeScratchStores(directory: string, pipeline: string): Promise<void> {
+  for (const folder of foldersOf(directory, pipeline).filter(
+    (one) => Number(/@(\d+)$/.exec(one)?.[1]) >= FIRST_SCRATCH,
+  )) {
+    try {
+      await (await openStore({ directory: folder, cacheBytes: 0 })).close();
+    } catch (error) {
+      // Another process that shares the directory runs a backfill.
+      if (error instanceof StoreLockedError) continue;
+    }
+    await removeStore(folder);
+  }
+}
+
 async function openFirstFree(
   folderOf: (number: number) => string,
   onDamage: (damage: Error) => void,

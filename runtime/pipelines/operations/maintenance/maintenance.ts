@@ -1,5 +1,6 @@
 /** The long operations on running pipelines: reload, redrive, erase, reprocess, and the hold for a move. `PipelineLock` says which may overlap. */
 
+import type { BackfillReport } from '../../../../core/events/backfill/report.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
@@ -7,6 +8,7 @@ import type { Plan } from '../../../../core/events/plan/plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { splitTableName } from '../../../../core/kit/table-names.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
@@ -27,6 +29,8 @@ import type { Pipeline } from '../../lifecycle/pipeline.ts';
 import { roundsIn, type StoredRounds } from '../../lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { logsFor, writerOf } from '../../lifecycle/services.ts';
+import { Backfills } from '../backfill/backfills.ts';
+import type { BackfillRequest } from '../backfill/request.ts';
 import { MissingStarts } from '../notices/missing-starts.ts';
 import { QuietWatch } from '../notices/quiet-watch.ts';
 import { ReprocessProgress } from '../notices/reprocess-progress.ts';
@@ -65,6 +69,7 @@ export interface HoldOptions {
 
 export class Maintenance {
   readonly time: TimeOperations;
+  readonly backfills: Backfills;
   readonly #running: RunningPipelines;
   readonly #lifecycle: Lifecycle;
   readonly #options: MaintenanceOptions;
@@ -79,6 +84,7 @@ export class Maintenance {
     this.time = new TimeOperations(running, options.others ?? NO_OTHERS);
     const follow = running.services.notices.until(running.services.closing);
     for (const Source of [MissingStarts, QuietWatch, ReprocessProgress]) follow(new Source(running));
+    this.backfills = new Backfills(running, follow);
   }
 
   /** Lets events flow, and takes up what the last run has left: an unfinished erase or reprocess, and dead letters. */
@@ -106,6 +112,12 @@ export class Maintenance {
     await this.#recalling;
     this.#checkNoConversion();
     return await (await this.#loadReprocessing()).run(pipeline, options);
+  }
+
+  async backfill(table: string, request: BackfillRequest): Promise<BackfillReport> {
+    await this.#recalling;
+    this.#checkNoConversion(this.#running.named(splitTableName(table)[0]).name);
+    return await this.backfills.run(table, request);
   }
 
   /** For a topic of the event log. See state-moves.ts. */

@@ -98,6 +98,9 @@ export class CallSlots {
   readonly #waiting = new Fifo<Call>();
   readonly #attempts = new Set<Attempt<Call, unknown>>();
   #due: Call[] = [];
+  /** The calls of a backfill are guests in the slots of the running step, and get those that no other call waits for. */
+  #host: CallSlots | null = null;
+  #guest: CallSlots | null = null;
   readonly #counts = { waiting: 0, retried: 0, calls: 0, totalMs: 0 };
 
   constructor(step: CallingStep, options: SlotsOptions) {
@@ -132,6 +135,12 @@ export class CallSlots {
   hasRoom(coming: number): boolean {
     const { concurrency, isFirst } = this.step;
     return this.calls.size + this.#counts.waiting + coming < (isFirst ? 1 : 2) * concurrency;
+  }
+
+  /** It lasts until `close`. */
+  visit(host: CallSlots): void {
+    this.#host = host;
+    host.#guest = this;
   }
 
   add(call: Call): void {
@@ -169,11 +178,20 @@ export class CallSlots {
     }
     this.#attempts.clear();
     this.calls.clear();
+    if (this.#host === null) return;
+    this.#host.#guest = null;
+    this.#host.fill();
   }
 
   /** Gives free slots to the calls that wait. */
   fill(): void {
-    while (this.calls.size < this.step.concurrency) {
+    const host = this.#host ?? this;
+    host.#fillBeside(host.#guest);
+    if (host.#guest !== null) host.#guest.#fillBeside(host);
+  }
+
+  #fillBeside(other: CallSlots | null): void {
+    while (this.calls.size + (other?.calls.size ?? 0) < this.step.concurrency) {
       const call = this.#waiting.shift();
       if (call === undefined) return;
       if (call.status !== 'waiting') continue;

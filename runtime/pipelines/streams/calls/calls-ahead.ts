@@ -93,7 +93,7 @@ export class CallsAhead implements RunnerCalls {
     );
   }
 
-  step(mayBegin: boolean): void {
+  step(mayBegin: boolean, retriesAnyway = false): void {
     this.#mayBegin = mayBegin;
     this.#forgetFinished();
     for (const [event, release] of this.#awaited) {
@@ -103,7 +103,7 @@ export class CallsAhead implements RunnerCalls {
       this.#awaited.delete(event);
       release();
     }
-    if (mayBegin) this.events.startRetries();
+    if (mayBegin || retriesAnyway) this.events.startRetries();
     this.#fill();
   }
 

@@ -59,6 +59,12 @@ export class EventCalls {
     this.#slots = steps.steps.map((step) => new CallSlots(step, { ...options, streaks: this.streaks, onChange }));
   }
 
+  /** Its calls then share the slots of the same steps in there. */
+  visit(host: EventCalls): void {
+    for (const slots of this.#slots)
+      slots.visit(host.#slots.find(({ step }) => step.name === slots.step.name) as CallSlots);
+  }
+
   get hasRoom(): boolean {
     return this.#slots.every((slots) => slots.hasRoom(this.#steps.inSteps ?? 0));
   }

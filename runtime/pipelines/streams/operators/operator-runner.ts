@@ -14,7 +14,9 @@
  */
 
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { loggedNames } from '../../../../core/events/operators/state-log.ts';
+import type { TableEdit } from '../../../../core/events/operators/table-edit.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import { eventCount, type PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type {
@@ -211,6 +213,20 @@ export class OperatorRunner implements HandlerRunner {
       }
     }
     return null;
+  }
+
+  /** For a backfill, while nothing else runs. All edits share one commit. @returns also where the last one continues */
+  async edit(edits: ReadonlyMap<PartitionState, TableEdit>): Promise<{ outcome: DoneOutcome; next: string | null }> {
+    const states = new Map(Array.from(edits.keys(), (state) => [state.partition, state]));
+    let next: string | null = null;
+    try {
+      for (const [state, edit] of edits) next = await this.#parts.site.edit(state, edit);
+    } catch (error) {
+      for (const state of edits.keys()) state.rollback();
+      throw error;
+    }
+    // Only the handler after the operators can be aborted, and it gets nothing.
+    return { outcome: (await this.#outcomes.of([], { ...emptyOutput(), states })) as DoneOutcome, next };
   }
 
   /** Idempotent. */

@@ -9,6 +9,7 @@ import type { KeySelection } from '../../../../core/events/envelope/key-selectio
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
 import type { ThreadStatus } from '../../../../core/events/operators/stream-status.ts';
+import { applyEdit, type TableEdit } from '../../../../core/events/operators/table-edit.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
 import type { RunnerLoad } from '../../base/handler/handler-runner.ts';
 import type { Applied } from './applier.ts';
@@ -51,6 +52,8 @@ export interface StepSite {
   tick(state: PartitionState, tick: Tick, output: BatchOutput): Promise<TickResult>;
   /** Deletes some entries of the keys. @returns false if it has no more @throws with the state as it was */
   erase(state: PartitionState, keys: KeySelection): Promise<boolean>;
+  /** For a definition's table. See `applyEdit`. @throws with a part of it applied */
+  edit(state: PartitionState, edit: TableEdit): Promise<string | null>;
   /** These two are as in `Operator`. */
   inspect(place: TablePlace, key: string, max: number): Promise<readonly InspectedItem[]>;
   countDue(place: TablePlace, toMs: number, max: number): Promise<number>;
@@ -110,6 +113,10 @@ export class LocalSite implements StepSite {
       undo();
       throw error;
     }
+  }
+
+  async edit(state: PartitionState, edit: TableEdit): Promise<string | null> {
+    return applyEdit(state.tables[0] as StateTable, edit);
   }
 
   async inspect({ state, at }: TablePlace, key: string, max: number): Promise<readonly InspectedItem[]> {

@@ -7,6 +7,7 @@ import type { Remark } from '../../../../core/events/notices/remarks.ts';
 import type { EntryPage, EntryPlace } from '../../../../core/events/operators/partition-state.ts';
 import type { LoggedChange } from '../../../../core/events/operators/state-log.ts';
 import type { StateSize } from '../../../../core/events/operators/stream-status.ts';
+import type { TableEdit } from '../../../../core/events/operators/table-edit.ts';
 import type { TimeLimits } from '../../../../core/events/operators/time-limits.ts';
 import type { Outlook } from '../../../../core/events/operators/timed-operator.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
@@ -105,7 +106,9 @@ export interface TableSummary {
   /** By the position of their step. */
   readonly parts: readonly (StateSize | null)[];
   readonly outlook: Outlook | null;
+  /** Two of its entries. */
   readonly feeders: unknown;
+  readonly stepList: unknown;
 }
 
 export interface CopyHealth extends Pick<LoadedCopy, 'problem' | 'hasUnsaved'> {
@@ -171,6 +174,7 @@ export interface WorkCalls {
   tick(work: Work, tick: Tick): Promise<WorkDone<TickDone>>;
   /** @param keys  null: those of the last call */
   erase(work: Work, keys: SelectedKeys | null): Promise<WorkDone<boolean>>;
+  edit(work: Work, edit: TableEdit): Promise<WorkDone<{ readonly next: string | null }>>;
   inspect(table: number, key: string, max: number): Promise<readonly InspectedItem[]>;
   countDue(table: number, toMs: number, max: number): Promise<number>;
   /** Frees what `prepare` has made, after the batches that use it. */

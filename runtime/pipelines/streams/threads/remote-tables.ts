@@ -5,7 +5,7 @@
 
 import type { ChangedTable } from '../../../../core/events/operators/joined-changes.ts';
 import { type EntryPage, type EntryPlace, PartitionState } from '../../../../core/events/operators/partition-state.ts';
-import { FEEDERS_ENTRY, type LoggedChange } from '../../../../core/events/operators/state-log.ts';
+import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from '../../../../core/events/operators/state-log.ts';
 import { StateFullError, StateTable } from '../../../../core/events/operators/state-table.ts';
 import { STEPS_OPERATOR } from '../../../../core/events/plan/outline.ts';
 import { NEW_STORE } from '../../../../core/events/state/store-trust.ts';
@@ -22,7 +22,14 @@ const FAILURES = { full: StateFullError, read: StoreReadError, damage: StoreDama
 let lastId = 0;
 
 export class RemoteTable extends StateTable {
-  summary: TableSummary = { size: 0, changedBytes: 0, parts: [], outlook: null, feeders: undefined };
+  summary: TableSummary = {
+    size: 0,
+    changedBytes: 0,
+    parts: [],
+    outlook: null,
+    feeders: undefined,
+    stepList: undefined,
+  };
 
   override get size(): number {
     return this.summary.size;
@@ -35,6 +42,10 @@ export class RemoteTable extends StateTable {
   override get(key: string): unknown {
     invariant(key === FEEDERS_ENTRY, "E660: only its own thread reads a table's entries");
     return this.summary.feeders;
+  }
+
+  override peek(key: string): unknown {
+    return key === DEFINITION_ENTRY ? this.summary.stepList : this.get(key);
   }
 }
 

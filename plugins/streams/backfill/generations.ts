@@ -1,0 +1,35 @@
+/** Moves the steps of a branch to their next generation, in one partition's list of steps (E753). */
+
+import type { Branch } from '../../../core/events/backfill/branch.ts';
+import type { Cutoff, StepMove, SwitchPlan } from '../../../core/hooks/backfill-access.ts';
+import { type Layout, prefixOf, type StoredStep } from '../step-state.ts';
+
+export function planSwitch(list: Layout, branch: Branch, cutoff: Cutoff | null): SwitchPlan {
+  const names = branch.stored.map(({ name }) => name);
+  const isReplaced = ({ name, isRemoved }: StoredStep): boolean => !isRemoved && names.includes(name);
+  // With `from`, a table still has to expire the values that stay.
+  const staysAsItIs = (step: StoredStep): boolean => !isReplaced(step) || (cutoff !== null && step.kind === 'keep');
+  const next = (step: StoredStep): StoredStep =>
+    staysAsItIs(step) ? step : { ...step, generation: step.generation + 1 };
+  const others = (list.switching ?? []).filter((name) => !names.includes(name));
+  const begun: Layout = { ...list, switching: [...others, ...names] };
+  const switched: Layout = { ...begun, steps: list.steps.map(next) };
+  // A repeat after a crash needs the notes of added steps, so they go last.
+  const finished: Layout = {
+    ...switched,
+    switching: others,
+    added: (list.added ?? []).filter(([name]) => !names.includes(name)),
+  };
+  const moves = list.steps.filter(isReplaced).map((step) => moveTo(next(step), staysAsItIs(step)));
+  return { lists: { begun, switched, finished }, moves };
+}
+
+function moveTo(step: StoredStep, isAdded: boolean): StepMove {
+  const [to, stem] = [prefixOf(step), `${step.kind}:${step.name}`];
+  const own = { from: to, below: `${to.slice(0, -1)}\u0001` };
+  const others = [
+    { from: `${stem}:`, below: to },
+    { from: own.below, below: `${stem};` },
+  ];
+  return { from: prefixOf({ ...step, generation: 0 }), to, isAdded, own, others };
+}

@@ -1,0 +1,94 @@
+/** Starts backfills, and shows them in `status`: those that run, those that a crash has interrupted, and those that a deploy calls for. */
+
+import type { BackfillReport } from '../../../../core/events/backfill/report.ts';
+import { lackedPast, type StepNotes, unfinishedTables } from '../../../../core/events/backfill/step-notes.ts';
+import type { FollowNotices, Remark } from '../../../../core/events/notices/remarks.ts';
+import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
+import { splitTableName } from '../../../../core/kit/table-names.ts';
+import { inEmptyContext } from '../../../kit/empty-context.ts';
+import type { HealthSigns } from '../../base/pipeline-status.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import type { Backfill } from './backfill.ts';
+import { type BackfillRequest, Refusal, recipeIn } from './request.ts';
+
+export class Backfills {
+  readonly #running: RunningPipelines;
+  /** By the name of their definition. */
+  readonly #open = new Map<string, Backfill>();
+  /** By stored name: the removal of the stores that a crash has left. None rejects. */
+  readonly #cleanups = new Map<string, Promise<void>>();
+
+  constructor(running: RunningPipelines, follow: FollowNotices) {
+    this.#running = running;
+    running.backfillSignsOf = (pipeline) => this.#signsOf(pipeline);
+    const measure = () => Promise.all(this.#definitions().map(({ config }) => this.#cleanUp(config.storedName)));
+    follow({ list: () => this.#remarks(), measure });
+  }
+
+  /** @param table  or the name of a definition, for all its tables */
+  async run(table: string, request: BackfillRequest): Promise<BackfillReport> {
+    const { name, storedName } = this.#running.configOf(splitTableName(table)[0]);
+    const [{ Backfill }] = await Promise.all([import('./backfill.ts'), this.#cleanUp(storedName)]);
+    const backfill = new Backfill(this.#running, table, request);
+    if (request.dryRun === true) return await backfill.preview();
+    if (this.#open.has(name))
+      throw new Refusal(`pipeline ${name} already has a backfill in progress: wait until it finishes`);
+    this.#open.set(name, backfill);
+    return await inEmptyContext(() => backfill.run()).finally(() => this.#open.delete(name));
+  }
+
+  hasPartitions(pipeline: string): boolean {
+    return (this.#running.byName.get(pipeline)?.intake?.subscription.assignments().size ?? 0) > 0;
+  }
+
+  #signsOf(pipeline: string): HealthSigns {
+    const noted = this.#open.get(pipeline)?.isSwitching ? null : this.#notedIn(pipeline);
+    const tables = noted === null ? [] : unfinishedTables(noted);
+    return tables.length === 0 ? {} : { unfinishedBackfill: tables };
+  }
+
+  *#remarks(): Iterable<Remark> {
+    for (const { config } of this.#definitions()) {
+      const noted = this.#notedIn(config.name);
+      const remarks = [
+        this.#open.get(config.name)?.remark,
+        noted && lackedPast(noted, this.#running.services.seams.clock.now()),
+      ];
+      yield* remarks.filter((remark) => remark != null);
+    }
+  }
+
+  #definitions() {
+    return this.#running.checked.pipelines.filter(({ operators }) => operators[0]?.recipe.backfill !== undefined);
+  }
+
+  /** Null unless a loaded partition has a note. */
+  #notedIn(pipeline: string) {
+    const recipeOf = recipeIn(this.#running, pipeline);
+    const states = recipeOf && this.#running.byName.get(pipeline)?.stages.sink?.states?.ready().values();
+    const partitions = [...(states ?? [])].flatMap(({ tables }) => notesIn(() => tables[0]?.peek(DEFINITION_ENTRY)));
+    return recipeOf === undefined || partitions.length === 0 ? null : { pipeline, graph: recipeOf().graph, partitions };
+  }
+
+  #cleanUp(storedName: string): Promise<void> {
+    const { storeDirectory, seams } = this.#running.services;
+    const remove = async (): Promise<void> => {
+      if (storeDirectory !== null)
+        await (await import('../../base/state/store-folders.ts')).removeScratchStores(storeDirectory, storedName);
+    };
+    const warn = (error: unknown) =>
+      seams.log.warn(`${storedName}: the files of an earlier backfill stay: ${String(error)}`);
+    const cleanup = this.#cleanups.get(storedName) ?? remove().catch(warn);
+    this.#cleanups.set(storedName, cleanup);
+    return cleanup;
+  }
+}
+
+function notesIn(readList: () => unknown): readonly StepNotes[] {
+  try {
+    const notes = (readList() ?? {}) as StepNotes;
+    return notes.added?.length || notes.switching?.length ? [notes] : [];
+  } catch {
+    return []; // The pipeline reports a copy that cannot be read.
+  }
+}

@@ -1,0 +1,223 @@
+/** The running definition, as a backfill sees it: where it stands, what keeps it from a switch, and what ends the backfill. */
+
+import type { StepNotes } from '../../../../core/events/backfill/step-notes.ts';
+import { timesOf } from '../../../../core/events/envelope/event-times.ts';
+import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
+import type { StateTable } from '../../../../core/events/operators/state-table.ts';
+import type { KeyStore } from '../../../../core/events/state/key-store.ts';
+import { splitTableName } from '../../../../core/kit/table-names.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { untilHome } from '../../keys/kept-records.ts';
+import type { PipelineServices } from '../../lifecycle/make-pipeline.ts';
+import type { Pipeline } from '../../lifecycle/pipeline.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import { logsFor } from '../../lifecycle/services.ts';
+import type { Sink } from '../../sink/sink.ts';
+import { InputsTopic } from '../../streams/inputs/inputs-topic.ts';
+import { OperatorRunner } from '../../streams/operators/operator-runner.ts';
+import { type BackfillRequest, type Recipe, Refusal, recipeIn } from './request.ts';
+
+/** The definition between two batches, with nothing uncommitted. */
+export interface Cut {
+  /** The first offsets that it has not handled. */
+  readonly positions: readonly InputPosition[];
+  /** By partition, for those that have had an event. */
+  readonly watermarks: ReadonlyMap<number, number>;
+  /** They may be used only while the definition stands still. */
+  readonly states: readonly PartitionState[];
+  readonly lists: ReadonlyMap<number, StepNotes>;
+  /** Whether its time has passed a result that is still in its state. */
+  readonly hasDueResults: boolean;
+}
+
+export class LiveDefinition {
+  readonly name: string;
+  readonly config: ReturnType<RunningPipelines['configOf']>;
+  readonly recipe: Recipe;
+  /** Their log names the pipeline. */
+  readonly services: PipelineServices;
+  readonly sink: Sink;
+  readonly runner: OperatorRunner;
+  readonly #running: RunningPipelines;
+  readonly #pipeline: Pipeline;
+  readonly #countLetters: BackfillRequest['countLetters'];
+  /** Null until the first cut. */
+  #assignments: string | null = null;
+
+  /** @throws RangeError */
+  constructor(running: RunningPipelines, table: string, { countLetters }: BackfillRequest) {
+    this.#running = running;
+    this.#pipeline = running.named(splitTableName(table)[0]);
+    this.#countLetters = countLetters;
+    this.name = this.#pipeline.name;
+    this.config = running.configOf(this.name);
+    this.services = logsFor(this.name, running.services);
+    const [recipeOf, sink] = [recipeIn(running, this.name), this.#pipeline.stages.sink?.sink];
+    if (recipeOf === undefined)
+      throw this.refusal(`it is not from definePipeline. Run: threadkeeper events reprocess ${this.name}`);
+    if (running.lock.heldFor !== null) throw this.refusal(running.lock.heldFor);
+    const runner = sink?.parts.options.runner;
+    const isReprocessed =
+      this.#pipeline.reprocess !== null || running.services.rounds.countsLate(this.config.storedName);
+    if (sink === undefined || !(runner instanceof OperatorRunner) || isReprocessed)
+      throw this.refusal('it is being reprocessed or reloaded. Wait until it has caught up');
+    if (sink.intake.store.kind !== 'durable')
+      throw this.refusal('its events are not stored. Use the propagator log or kafka');
+    this.recipe = recipeOf();
+    this.sink = sink;
+    this.runner = runner;
+  }
+
+  refusal(why: string): Refusal {
+    return new Refusal(`pipeline ${this.name} cannot be backfilled: ${why}`);
+  }
+
+  get isPaused(): boolean {
+    return this.#pipeline.state === 'paused';
+  }
+
+  /** Those of its steps. A merge has one. */
+  get partitions(): readonly number[] {
+    return Array.from({ length: this.sink.intake.topic.propagator.partitionCount() ?? 1 }, (_, partition) => partition);
+  }
+
+  /** Calls the listener at a stop, a halt or a rebalance. @returns a function that ends that */
+  watch(end: (cause: string) => void): () => void {
+    const done = new AbortController();
+    const onAbort = (signal: AbortSignal, cause: string): void => {
+      if (signal.aborted) end(cause);
+      signal.addEventListener('abort', () => end(cause), { signal: done.signal });
+    };
+    onAbort(this.services.draining, 'its process is stopping');
+    onAbort(this.sink.closing, 'its pipeline has closed');
+    const stop = this.sink.intake.subscription.onAssigned(() => {
+      if (this.#assignments !== null && this.#assignments !== this.#assignmentsNow) end(MOVED);
+    });
+    return () => {
+      done.abort();
+      stop();
+    };
+  }
+
+  get #assignmentsNow(): string {
+    return JSON.stringify([this.partitions.length, [...this.sink.intake.subscription.assignments()].sort()]);
+  }
+
+  /** @throws Refusal while it has events that a backfill would count, and that it would get again afterwards */
+  async checkNothingIsAside(signal: AbortSignal): Promise<void> {
+    const { store, scheduler } = this.sink.intake;
+    const letters = await raceAbort(
+      Promise.resolve(this.#countLetters?.(this.name) ?? this.#pipeline.letters.open),
+      signal,
+    );
+    if (letters > 0)
+      throw this.refusal(
+        `it has open dead letters, whose events would count twice. First run threadkeeper events dlq redrive ${this.name}, or discard them`,
+      );
+    if (scheduler.counts.parked > 0)
+      throw this.refusal('it has parked events, which would count twice. First fix what "threadkeeper status" names');
+    const nowMs = this.services.seams.clock.now();
+    const hasDelayed = (records: KeyStore) =>
+      this.partitions.some((one) => records.countDelayedAfter(one, nowMs, 1) > 0);
+    if (
+      scheduler.counts.delayed > 0 ||
+      (await raceAbort(
+        store.query(() => store.mirror.read(hasDelayed)),
+        signal,
+      ))
+    )
+      throw this.refusal('it has delayed events, which would count twice. Wait until they are handled, or cancel them');
+  }
+
+  /** No event, tick or commit of the definition runs during the work. @throws Refusal unless this process has all partitions */
+  async whileStill<Result>(work: (cut: Cut) => Result | Promise<Result>, signal: AbortSignal): Promise<Result> {
+    signal.throwIfAborted();
+    await raceAbort(this.sink.intake.subscription.joined(), signal);
+    return await this.sink.whileStill(async () => await work(await raceAbort(this.#cut(), signal)), signal);
+  }
+
+  async #cut(): Promise<Cut> {
+    this.#checkPartitions();
+    const { runner, recipe, services } = this;
+    const states = [...(await runner.states.all(this.partitions)).values()];
+    const [watermarks, lists] = [new Map<number, number>(), new Map<number, StepNotes>()];
+    let hasDueResults = this.sink.hasWaitingResults;
+    for (const { partition, tables } of states) {
+      const table = tables[0] as StateTable;
+      const outlook = runner.links[0]?.operator.timed?.outlook(table) ?? null;
+      const list = recipe.listIn(
+        { stored: table.peek(DEFINITION_ENTRY), hasHadEvents: outlook !== null },
+        services.seams.clock.now(),
+      );
+      if (typeof list === 'string') throw this.refusal(list);
+      lists.set(partition, list);
+      if (outlook !== null) watermarks.set(partition, outlook.finalMs);
+      hasDueResults ||= outlook !== null && outlook.dueMs <= outlook.finalMs;
+    }
+    const positions = await this.#positions();
+    this.#checkPartitions();
+    return { positions, watermarks, states, lists, hasDueResults };
+  }
+
+  #checkPartitions(): void {
+    const { subscription } = this.sink.intake;
+    if (this.sink.growth?.stoppedSinceMs != null) throw new Error('a growth has begun. Repeat it after that');
+    if (this.#assignments !== null && this.#assignments !== this.#assignmentsNow) throw new Error(MOVED);
+    if (subscription.hasAssignments && subscription.assignments().size < this.partitions.length)
+      throw this.refusal(
+        `this process does not have all its partitions. Stop the other workers that run it, or run: threadkeeper events reprocess ${this.name}`,
+      );
+    this.#assignments = this.#assignmentsNow;
+  }
+
+  async #positions(): Promise<readonly InputPosition[]> {
+    const { topic, subscription } = this.sink.intake;
+    if (topic instanceof InputsTopic) return topic.inputs.reader?.inputs.settled() ?? [];
+    const places = await Promise.all(this.partitions.map(async (partition) => await subscription.offsetsOf(partition)));
+    return [
+      { topic: topic.name, topicId: places[0]?.topicId ?? '', offsets: places.map(({ unsettled }) => unsettled) },
+    ];
+  }
+
+  /** Call it while the definition stands still. @returns why it cannot switch yet. Null if it can @throws Refusal */
+  async obstacleAt(cut: Cut, signal: AbortSignal): Promise<string | null> {
+    const { store } = this.sink.intake;
+    await this.checkNothingIsAside(signal);
+    this.checkDisk();
+    if (cut.hasDueResults) return 'results wait';
+    if (this.#running.lock.hasRedrives || store.mirror.read(hasStoredEvents))
+      return 'delayed or redriven events are being handled';
+    for (const position of cut.positions)
+      if (await this.#mayBeOvertaken(position, signal)) return 'delayed events are being handled';
+    await untilHome(store, signal);
+    return null;
+  }
+
+  /** Later events pass a delayed one. The definition would never give those to the new state, and the backfill ends before them. */
+  async #mayBeOvertaken({ topic, offsets }: InputPosition, signal: AbortSignal): Promise<boolean> {
+    const propagator = this.services.topics.get(topic)?.isStored ? this.services.topics.named(topic).propagator : null;
+    const isDelayed = async (offset: number, partition: number): Promise<boolean> => {
+      for await (const { events } of propagator?.scanPartition(partition, offset, signal) ?? [])
+        if (events[0] !== undefined) return timesOf(events[0].event).notBeforeMs != null;
+      return false;
+    };
+    return (await Promise.all(offsets.map(isDelayed))).includes(true);
+  }
+
+  /** A backfill must not take the space that live events need. */
+  checkDisk(): void {
+    const problem = this.sink.intake.topic.propagator.diskGate?.problemAt('full');
+    if (problem != null) throw new Error(`${problem}. Free some space, and repeat it`);
+  }
+}
+
+const MOVED = 'its partitions were assigned again, as in a rebalance or a seek. Repeat it';
+
+function hasStoredEvents(records: KeyStore): boolean {
+  return Object.entries(records.counts.partitions).some(
+    ([partition, { delayed, backlog }]) =>
+      delayed + (backlog?.events ?? 0) + records.queued(Number(partition)).length > 0,
+  );
+}

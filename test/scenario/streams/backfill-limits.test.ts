@@ -1,0 +1,337 @@
+/** What a backfill refuses, whether its advice works, and what it replaces once retention has removed events. */
+
+import { definePipeline, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
+import type { Runtime } from '../../../runtime/app/index.ts';
+import { type TestTopology, testTopology, VirtualClock } from '../../../runtime/app/testing.ts';
+import { grow } from '../../support/growth-results.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { unchecked } from '../../support/unchecked.ts';
+import { Site, valuesOf } from './backfill-support.ts';
+import { add, at, numbers, START_MS, SUM } from './support.ts';
+
+const t = suite('scenario/streams/backfill-limits', { timeoutMs: 120_000 });
+const site = new Site();
+let kit: TestTopology;
+let isOpen = false;
+/** Stands for a deploy that corrects a function. */
+let factor = 1;
+
+t.after.each(async () => {
+  await Promise.all([isOpen && kit.close(), site.close()]);
+  [isOpen, factor] = [false, 1];
+});
+t.after(() => site.directory.remove());
+
+const DAY_MS = 86_400_000;
+const DAYS = { tumbling: { sizeMs: DAY_MS } };
+const WEEK = { topics: { numbers: { partitions: 1, retentionMs: 7 * DAY_MS } } };
+const scaled = (value: number): number => factor * value;
+const defined = (build: (values: Stream<number>) => void) => definePipeline('p', (from) => void build(from(numbers)));
+const totals = defined((values) => values.map(scaled).scan(add, 0).keep());
+
+async function simulate(definition: PipelineDefinition, more: object = {}): Promise<void> {
+  if (isOpen) await kit.close();
+  const clock = new VirtualClock(START_MS + 60_000);
+  kit = await testTopology(unchecked({ propagator: 'log', handlers: [definition], clock, ...more }));
+  isOpen = true;
+}
+
+/** One event for each key, a minute into each day. */
+async function live(days: number, keysOn = (_day: number) => ['a']): Promise<void> {
+  for (let day = 0; day < days; day += 1) {
+    if (day > 0) await kit.advance(DAY_MS);
+    await kit.publish(
+      numbers,
+      keysOn(day).map((key) => at(day * 86_400 + 60, key, 1)),
+    );
+  }
+}
+
+async function refusalOf(backfill: Promise<unknown>): Promise<string> {
+  const error = await backfill.then(
+    () => null,
+    (cause: unknown) => cause,
+  );
+  assert.instance(error, RangeError);
+  return (error as RangeError).message;
+}
+
+function advisedFrom(refusal: string): { readonly timeMs: number } {
+  return { timeMs: Date.parse(/Set from \(--from\) to (\S+Z)/.exec(refusal)?.[1] ?? '') };
+}
+
+t('it names what it cannot backfill, and refuses wrong options', async () => {
+  await simulate(
+    defined((values) => values.keep({ name: 'last' })),
+    { pipelines: [{ name: 'plain', topic: 'in', handler() {} }] },
+  );
+  assert.match(await refusalOf(kit.backfill('plain')), 'it is not from definePipeline');
+  assert.match(await refusalOf(kit.backfill('p/lost')), 'no keep with the name lost. Choose one of: p/last');
+  await refusalOf(kit.backfill('nobody'));
+  await assert.rejects(kit.backfill('p', unchecked({ dryrun: true })), /expected the options from, skipFailed/);
+  await assert.rejects(kit.backfill('p', unchecked({ dryRun: 'no' })), /dryRun: expected true or false/);
+  await assert.rejects(kit.backfill('p', unchecked({ from: 'start' })), /from: expected \{ timeMs \}/);
+  await simulate(defined((values) => values.to('out')));
+  assert.match(await refusalOf(kit.backfill('p')), 'it has no keep');
+  await simulate(totals, { propagator: 'memory' });
+  assert.match(await refusalOf(kit.backfill('p')), 'its events are not stored');
+});
+
+t('it is refused while a dead letter is open, and counts that event once after its redrive', async () => {
+  const checked = (value: number) => (factor === 1 && value === 2 ? assert.unreachable('not yet') : value) as number;
+  await simulate(defined((values) => values.map(checked).scan(add, 0).keep()));
+  await kit.publish(numbers, [at(1, 'a', 1), at(2, 'a', 2)]);
+  factor = 2;
+  assert.match(await refusalOf(kit.backfill('p')), /open dead letters.*threadkeeper events dlq redrive p/);
+  await kit.redrive('p');
+  assert.equal([(await kit.backfill('p')).changed, await kit.stateOf('p', 'a')], [0, 3]);
+});
+
+t('it does not switch if a dead letter has come meanwhile', async () => {
+  const call = async (value: number) => {
+    if (factor === 10 && value === 1)
+      await app.publish('numbers', [at(2, 'a', 'bad')]).then(() => app.catchUp('p'));
+    return scaled(value);
+  };
+  const app: Runtime = await site.deploy(defined((values) => values.mapAsync(call).scan(add, 0).keep()));
+  await app.publish(numbers, [at(1, 'a', 1)]);
+  await app.catchUp('p');
+  factor = 10;
+  assert.match(await refusalOf(app.backfill('p', { skipFailed: true })), 'open dead letters');
+  assert.is(await app.stateOf('p', 'a'), 1);
+});
+
+t('it is refused while an event is delayed, and counts it once afterwards', async () => {
+  await simulate(totals);
+  await kit.publish(numbers, [
+    { ...at(1, 'a', 1), notbefore: new Date(START_MS + 120_000).toISOString() },
+    at(2, 'a', 2),
+  ]);
+  assert.match(await refusalOf(kit.backfill('p')), 'delayed events');
+  await kit.advance(61_000);
+  factor = 10;
+  await kit.backfill('p');
+  assert.is(await kit.stateOf('p', 'a'), 30);
+});
+
+t('a paused definition is backfilled once it has no events left', async () => {
+  await simulate(totals);
+  await kit.pause('p');
+  await kit.publish(numbers, [at(1, 'a', 1)]);
+  assert.match(await refusalOf(kit.backfill('p')), 'resume it first');
+  await kit.resume('p');
+  await kit.pause('p');
+  factor = 10;
+  await kit.backfill('p');
+  assert.is(await kit.stateOf('p', 'a'), 10);
+});
+
+const TIMED: Record<string, (values: Stream<number>) => Stream<unknown>> = {
+  process: (values) => values.process({ handle: (value) => ({ emit: [value] }) }),
+  join: (values) => values.join(values.map(scaled), { withinMs: 1000 }),
+  window: (values) => values.window({ session: { gapMs: 1000 } }).aggregate(SUM),
+};
+
+for (const [name, step] of Object.entries(TIMED)) {
+  t(`it is refused if its step ${name} writes to a topic, and works once the table has its own`, async () => {
+    await simulate(
+      defined((values) => {
+        const results = step(values);
+        results.to('out');
+        results.keep({ name: 'shared' });
+        step(values).keep({ name: 'own' });
+      }),
+    );
+    assert.match(await refusalOf(kit.backfill('p/shared')), `step ${name} writes to topic out`);
+    assert.equal((await kit.backfill('p/own')).tables, ['p/own']);
+  });
+}
+
+t('a compacted input may fill a table or a group, but no total of its values', async () => {
+  const definition = defined((values) => {
+    values.scan(add, 0).keep({ name: 'totals' });
+    values
+      .map(scaled)
+      .groupBy(() => 'all')
+      .aggregate(SUM)
+      .keep({ name: 'latest' });
+  });
+  await simulate(definition, { topics: { numbers: { cleanup: 'compact' } } });
+  await kit.publish(numbers, [at(1, 'a', 1), at(2, 'a', 2), at(3, 'b', 4)]);
+  assert.match(
+    await refusalOf(kit.backfill('p/totals')),
+    'topic numbers is compacted, so it lacks the earlier values that step scan',
+  );
+  factor = 10;
+  await kit.backfill('p/latest');
+  assert.equal(await kit.stateOf('p/latest', 'all'), { key: 'all', sum: 60 });
+});
+
+async function removeUpTo(app: Runtime, offsets: readonly number[]): Promise<void> {
+  const topic = await (await app.eventLog()).openTopic('numbers');
+  for (const [partition, offset] of offsets.entries()) await topic.partition(partition).removeBefore(offset);
+}
+
+t('it does not read across a growth, until the events from before that are gone', async () => {
+  const app = await site.deploy(
+    defined((values) => values.keep()),
+    { topics: { numbers: { partitions: 1 } } },
+  );
+  await app.publish(numbers, [at(1, 'a', 1)]);
+  await app.catchUp('p');
+  await grow(app, 2, 'numbers');
+  assert.match(await refusalOf(app.backfill('p')), 'topic numbers has grown');
+  await removeUpTo(app, [1]);
+  await app.backfill('p', { from: advisedFrom(await refusalOf(app.backfill('p'))) }).catch(async (error: Error) => {
+    // The partition is empty, so the earliest time follows the clock.
+    await app.backfill('p', { from: { timeMs: advisedFrom(error.message).timeMs + 60_000 } });
+  });
+  assert.is(await app.stateOf('p', 'a'), 1);
+});
+
+t(
+  'with 7 days of input and 400 of history, it corrects the last days, and the others stay until they expire',
+  async () => {
+    const definition = defined((values) =>
+      values
+        .filter((_, { key, time }) => factor === 1 || key !== 'b' || time < START_MS + 397 * DAY_MS)
+        .map(scaled)
+        .window(DAYS)
+        .aggregate(SUM)
+        .map(({ sum }) => sum)
+        .keep({ historyMs: 400 * DAY_MS }),
+    );
+    const historyOf = (key: string) => kit.historyOf<number>(unchecked(definition), key);
+    await simulate(definition, WEEK);
+    await live(400, (day) => (day === 0 ? ['a', 'b', 'old'] : ['a', 'b']));
+    factor = 10;
+    const refusal = await refusalOf(kit.backfill('p'));
+    assert.match(refusal, 'topic numbers no longer has its first events');
+    const from = advisedFrom(refusal);
+    assert.is(await refusalOf(kit.backfill('p', { from: { timeMs: from.timeMs - 1 } })), refusal);
+    const kept = Math.ceil((from.timeMs - START_MS) / DAY_MS);
+    assert.ok(kept >= 392 && kept <= 394, `${kept}`);
+    await kit.backfill('p', { from });
+    const days = (corrected: number) => [...Array(kept).fill(1), ...Array(corrected).fill(10)];
+    assert.equal(
+      [await historyOf('a'), await historyOf('b'), await historyOf('old')],
+      [days(399 - kept), days(397 - kept), [1]],
+    );
+    assert.equal(await valuesOf(kit, 'p'), { a: 10, b: 10, old: 1 });
+    await kit.advanceTime('p', START_MS + 402 * DAY_MS);
+    assert.equal([await historyOf('a'), await historyOf('old')], [days(400 - kept).slice(2), []]);
+    await kit.advanceTime('p', START_MS + 900 * DAY_MS);
+    assert.equal([await historyOf('a'), await historyOf('b')], [[], []]);
+  },
+);
+
+t('from leaves room for a dedupe, whose first copy of a value may be gone', async () => {
+  const earliestWith = async (withinMs: number) => {
+    await simulate(
+      defined((values) => values.dedupe({ withinMs }).window(DAYS).aggregate(SUM).keep()),
+      WEEK,
+    );
+    await live(20);
+    return advisedFrom(await refusalOf(kit.backfill('p'))).timeMs;
+  };
+  assert.is((await earliestWith(2 * DAY_MS)) - (await earliestWith(DAY_MS)), DAY_MS);
+});
+
+const OF_ANY_AGE: Record<string, (values: Stream<number>) => Stream<unknown>> = {
+  scan: (values) => values.scan(add, 0),
+  process: (values) => values.process({ handle: (value) => ({ emit: [value] }) }),
+  groupBy: (values) => values.groupBy(() => 'all').aggregate(SUM),
+  combineLatest: (values) => values.combineLatest(values.map(scaled)),
+  window: (values) => values.window({ session: { gapMs: 1000 } }).aggregate(SUM),
+  lookup: (values) => values.lookup(values.map(scaled)),
+};
+
+for (const [name, step] of Object.entries(OF_ANY_AGE)) {
+  t(`with events gone, it is refused for an old step ${name}`, async () => {
+    await simulate(
+      defined((values) => step(values).keep()),
+      WEEK,
+    );
+    await live(20);
+    const cause = `the state of step ${name} has events from before`;
+    assert.match(await refusalOf(kit.backfill('p')), cause);
+    assert.match(await refusalOf(kit.backfill('p', { from: { timeMs: START_MS + 18 * DAY_MS } })), cause);
+  });
+}
+
+t('with all events stored, the way out for a scan is to leave out from', async () => {
+  await simulate(totals);
+  await kit.publish(numbers, [at(1, 'a', 1)]);
+  assert.match(await refusalOf(kit.backfill('p', { from: { timeMs: START_MS } })), 'so leave out from');
+});
+
+t('a window that has been open since before from needs an earlier from, or a wait', async () => {
+  await simulate(
+    defined((values) => values.window(DAYS).aggregate(SUM).keep()),
+    WEEK,
+  );
+  await live(20);
+  const refusal = await refusalOf(kit.backfill('p', { from: { timeMs: START_MS + 19 * DAY_MS + 1000 } }));
+  assert.match(refusal, 'step window has been open since before');
+  await kit.backfill('p', { from: advisedFrom(refusal) });
+  await simulate(
+    defined((values) => values.window({ months: {} }).aggregate(SUM).keep()),
+    WEEK,
+  );
+  await live(20);
+  assert.match(await refusalOf(kit.backfill('p')), 'Wait until the time of p has reached 2024-02-01T00:00:00.000Z');
+  await kit.advance(14 * DAY_MS);
+  await kit.advanceTime('p', Date.UTC(2024, 1, 1));
+  await kit.backfill('p', { from: advisedFrom(await refusalOf(kit.backfill('p'))) });
+});
+
+t('steps with new names are no obstacle, and their results are partial', async () => {
+  const build = (suffix: string) =>
+    definePipeline('p', (from) => {
+      const values = from(numbers, { aheadMs: 0 });
+      values.scan(add, 0, { name: `scan${suffix}` }).keep({ name: 'totals' });
+      const windows = values.window({ tumbling: { sizeMs: 1e12 } }, { name: `window${suffix}`, early: true });
+      windows
+        .aggregate(SUM)
+        .map(({ sum }) => sum)
+        .keep({ name: 'sums' });
+    });
+  const now = (data: number) => ({ type: 'value', partitionkey: 'a', data });
+  const one = { topics: { numbers: { partitions: 1 } } };
+  let app = await site.deploy(build(''), one);
+  for (const value of [1, 2]) await app.publish(numbers, [now(value)]);
+  await app.catchUp('p');
+  await removeUpTo(app, [1]);
+  assert.match(await refusalOf(app.backfill('p')), 'give it a new name, deploy that, and repeat the backfill');
+  app = await site.deploy(build('-2'), one);
+  await app.publish(numbers, [now(4)]);
+  const { warnings } = await app.backfill('p', { from: advisedFrom(await refusalOf(app.backfill('p'))) });
+  assert.equal([await valuesOf(app, 'p/totals'), await valuesOf(app, 'p/sums')], [{ a: 6 }, { a: 6 }]);
+  assert.match(warnings.join(), 'step scan-2 lacks the events that retention has removed');
+  const partial = (await app.status()).notices?.find(({ code }) => code === 'kept-partial');
+  assert.match(partial?.detail ?? '', 'a partial result for 2 keys');
+});
+
+t('it ends if retention removes events that it has yet to read', async () => {
+  let removing: Promise<void> | undefined;
+  const call = async (value: number) => {
+    if (factor === 10) removing ??= removeUpTo(app, [9000]);
+    await removing;
+    return scaled(value);
+  };
+  const app: Runtime = await site.deploy(
+    defined((values) => values.mapAsync(call, { concurrency: 500 }).keep()),
+    {
+      topics: { numbers: { partitions: 1 } },
+    },
+  );
+  const padding = 'x'.repeat(500);
+  for (let round = 0; round < 10; round += 1)
+    await app.publish(numbers, Array(1000).fill({ ...at(1, 'a', 1), padding }));
+  await app.catchUp('p');
+  factor = 10;
+  await assert.rejects(app.backfill('p'), /nothing changed: topic numbers has lost events that it had yet to read/);
+  assert.is(await app.stateOf('p', 'a'), 1);
+});
+
+t.run();
