@@ -9,7 +9,7 @@ import { wallMs } from '../kit/clock.ts';
 import type { ReleaseMode } from '../pipelines/event-path/executor.ts';
 import { askingCommand, type RunCommand, withProcessOptions } from './base/client-port.ts';
 import { wholeNumber } from './base/start-options.ts';
-import { addFilter, FILTER_HELP, PLACE_HELP, parseEventTime, parsePlace } from './events/arguments.ts';
+import { addFilter, FILTER_HELP, PLACE_HELP, parseEventTime, parsePlace, parseTimeOrAge } from './events/arguments.ts';
 
 const PARTITION_MAX = 65_535;
 const TAIL_MAX = 1_000_000_000;
@@ -37,6 +37,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareLosses(events, run);
   declareForget(events, run);
   declareErase(events, run);
+  declareBackfill(events, run);
   declareReprocess(events, run);
   declareAdvance(events, run);
 }
@@ -469,6 +470,23 @@ function declareForget(events: Command, run: RunCommand): void {
     .option('-y, --yes', 'do not ask for confirmation', false)
     .option('--json', 'as JSON', false)
     .action(run(async () => (await import('./events/forget.ts')).forgetPipeline));
+}
+
+function declareBackfill(events: Command, run: RunCommand): void {
+  askingCommand(events, 'backfill', "compute a definition's tables again while they stay readable; Ctrl-C cancels it")
+    .argument('<TABLE|DEFINITION>', 'a table such as site/countries, or a definition for all its tables')
+    .option(
+      '--from <TIME>',
+      'only replace the windows that begin at this event time (2026-05-01T00:00Z) or age (7d), or later; needed if retention has removed events',
+      (text) => parseTimeOrAge(text, wallMs()),
+    )
+    .option('--skip-failed', 'skip the events and results that fail; default: the first one ends the backfill', false)
+    .option('--dry-run', 'only show what it would replace, read and call', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
+    .addHelpText(
+      ...examples('threadkeeper events backfill site/countries', 'threadkeeper events backfill site --from 6d'),
+    )
+    .action(run(async () => (await import('./events/backfill.ts')).backfillTables));
 }
 
 function declareReprocess(events: Command, run: RunCommand): void {

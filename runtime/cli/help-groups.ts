@@ -16,7 +16,7 @@ const GROUPS: Readonly<Record<string, Groups>> = {
   events: {
     'Jobs and workflows:': ['runs'],
     'Failed events:': ['dlq', 'parked', 'release'],
-    'Pipelines:': ['lag', 'pause', 'resume', 'drain', 'reprocess', 'advance', 'forget'],
+    'Pipelines:': ['lag', 'pause', 'resume', 'drain', 'backfill', 'reprocess', 'advance', 'forget'],
     'Read keys:': ['timeline', 'state', 'count-state', 'timers', 'entries', 'tasks', 'export-state'],
     'Change keys:': ['set-state', 'delete-state', 'import-state', 'cancel', 'erase'],
     'Topics:': ['topics', 'tail', 'produce', 'grow', 'losses', 'move', 'schemas', 'move-schemas'],

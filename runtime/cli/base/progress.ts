@@ -6,7 +6,7 @@ const TERMINAL_EVERY_MS = 100;
 const LINE_EVERY_MS = 5000;
 const CLEAR_LINE = '\r\x1b[K';
 
-interface Progress<Counts extends number[]> {
+interface Progress<Counts extends unknown[]> {
   show(...counts: Counts): void;
   end(): void;
 }
@@ -18,7 +18,7 @@ export function progressLine(verb: string): Progress<[bytes: number, totalBytes:
   );
 }
 
-export function progressOf<Counts extends number[]>(describe: (...counts: Counts) => string): Progress<Counts> {
+export function progressOf<Counts extends unknown[]>(describe: (...counts: Counts) => string): Progress<Counts> {
   const { isTTY } = process.stderr;
   let dueMs = 0;
   return {
@@ -26,12 +26,18 @@ export function progressOf<Counts extends number[]>(describe: (...counts: Counts
       if (preciseMs() < dueMs) return;
       dueMs = preciseMs() + (isTTY ? TERMINAL_EVERY_MS : LINE_EVERY_MS);
       const text = describe(...counts);
-      process.stderr.write(isTTY ? `${CLEAR_LINE}${text}` : `${text}\n`);
+      process.stderr.write(isTTY ? `${CLEAR_LINE}${fitted(text)}` : `${text}\n`);
     },
     end() {
       if (isTTY) process.stderr.write(CLEAR_LINE);
     },
   };
+}
+
+/** A line that wraps could not be cleared. Its end has the figures. */
+function fitted(text: string): string {
+  const width = (process.stderr.columns || 80) - 1;
+  return text.length <= width ? text : `…${text.slice(text.length - width + 1)}`;
 }
 
 export function mebibytes(bytes: number): string {

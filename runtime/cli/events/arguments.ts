@@ -23,8 +23,8 @@ export const PLACE_HELP =
  */
 export function parsePlace(text: string, nowMs: number): StartPosition {
   if (text === 'start' || text === 'end') return text;
-  const [, count, unit] = AGE.exec(text) ?? [];
-  if (count !== undefined && isUnit(unit)) return { timeMs: Math.max(0, nowMs - Number(count) * UNIT_MS[unit]) };
+  const agoMs = timeAgo(text, nowMs);
+  if (agoMs !== null) return { timeMs: agoMs };
   if (/^\d{1,15}$/.test(text) && !isLongUnixTime(text, nowMs)) return { offset: Number(text) };
   const timeMs = timeOf(text);
   if (timeMs >= 0) return { timeMs };
@@ -38,6 +38,17 @@ export function parseEventTime(text: string, nowMs: number): number {
   } catch (error) {
     throw new InvalidArgumentError(messageOf(error));
   }
+}
+
+/** @throws InvalidArgumentError */
+export function parseTimeOrAge(text: string, nowMs: number): number {
+  return Math.floor(timeAgo(text, nowMs) ?? parseEventTime(text, nowMs));
+}
+
+/** Null unless the text is an age, such as `15m`. */
+function timeAgo(text: string, nowMs: number): number | null {
+  const [, count, unit] = AGE.exec(text) ?? [];
+  return count !== undefined && isUnit(unit) ? Math.max(0, nowMs - Number(count) * UNIT_MS[unit]) : null;
 }
 
 function isLongUnixTime(text: string, nowMs: number): boolean {
