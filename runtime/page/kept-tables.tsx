@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
+import { BackfillDialog, BackfillStatus, isBackfilling } from './backfill.js';
 import { WindowsChart } from './chart.js';
 import { columnsOf, fieldsOfValue, Values } from './kept-values.js';
 import { KeyLink } from './key-search.js';
@@ -16,30 +17,47 @@ const WINDOWS_SHOWN = 100;
 
 type Params = ViewProps['params'];
 
-export function KeptTables({ pipeline, params }: { pipeline: PipelineCard; params: Params }): JSX.Element | null {
-  const { name, tables = [] } = pipeline;
+interface KeptTablesProps extends Pick<ViewProps, 'params' | 'refresh'> {
+  readonly pipeline: PipelineCard;
+}
+
+export function KeptTables({ pipeline, params, refresh }: KeptTablesProps): JSX.Element | null {
+  const { name, tables = [], notices = [] } = pipeline;
+  const [isFormOpen, setFormOpen] = useState(false);
   const [typed, setTyped] = useState('');
   const prefix = useSettled(typed);
   const chosen = tables.find((one) => one.name === params.table) ?? tables.find((one) => one.name === '') ?? tables[0];
   if (chosen === undefined) return null;
   const table = chosen.name === '' ? name : `${name}/${chosen.name}`;
+  // A definition has one backfill at a time.
+  const isBusy = isBackfilling(name) || notices.some(({ code }) => code === 'backfilling');
   return (
-    <section class="kept" aria-label="Live tables">
-      <header>
-        <h2>{tables.length === 1 ? 'Live table' : 'Live tables'}</h2>
-        <ul class="tabs" aria-label="Tables">
-          {tables.map((one) => (
-            <li key={one.name}>
-              <a href={linkTo('pipelines', { ...params, table: one.name })} aria-current={one === chosen || undefined}>
-                {one.name || name}
-              </a>
-            </li>
-          ))}
-        </ul>
-        <Field label="Key begins with" type="search" value={typed} onValue={setTyped} />
-      </header>
-      <LiveTable key={table} table={table} hasHistory={chosen.hasHistory} prefix={prefix} params={params} />
-    </section>
+    <>
+      <section class="kept" aria-label="Live tables">
+        <header>
+          <h2>{tables.length === 1 ? 'Live table' : 'Live tables'}</h2>
+          <ul class="tabs" aria-label="Tables">
+            {tables.map((one) => (
+              <li key={one.name}>
+                <a
+                  href={linkTo('pipelines', { ...params, table: one.name })}
+                  aria-current={one === chosen || undefined}
+                >
+                  {one.name || name}
+                </a>
+              </li>
+            ))}
+          </ul>
+          <Field label="Key begins with" type="search" value={typed} onValue={setTyped} />
+          <button type="button" disabled={isBusy} onClick={() => setFormOpen(true)}>
+            Backfill
+          </button>
+        </header>
+        <BackfillStatus pipeline={name} />
+        <LiveTable key={table} table={table} hasHistory={chosen.hasHistory} prefix={prefix} params={params} />
+      </section>
+      {isFormOpen && <BackfillDialog table={table} onClose={() => setFormOpen(false)} onChange={refresh} />}
+    </>
   );
 }
 

@@ -76,7 +76,7 @@ function OnePipeline({ dashboard, refresh, params }: ViewProps & { readonly dash
       {hasSpareProcess && <p class="quiet">One process reports: {pipeline.partitionProblem}</p>}
       {hasRuns && <RunTiles pipeline={name} />}
       <Tiles pipeline={pipeline} hasRuns={hasRuns} />
-      <KeptTables pipeline={pipeline} params={params} />
+      <KeptTables pipeline={pipeline} params={params} refresh={refresh} />
       {steps !== undefined && <StreamSteps pipeline={pipeline} />}
       {eventTime !== undefined && <StreamTime times={eventTime} />}
       {pipeline.threads !== undefined && <StreamThreads threads={pipeline.threads} />}

@@ -4,8 +4,8 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReprocessOptions, ReprocessReport } from '#core/events/reprocess/report.js';
 import { ask } from './api.js';
-import { useAnswer, useSettled } from './requests.js';
-import { Action, capitalized, countText, Dialog, Field, Loading, Problem } from './widgets.js';
+import { Check, Confirmation } from './confirmation.js';
+import { countText, Dialog, Field } from './widgets.js';
 
 const [ALL, LEFT, TIME, END] = ['The first event', 'The oldest event that is left', 'A time', 'The end'] as const;
 
@@ -40,21 +40,26 @@ function Form({ pipeline, onDone }: ReprocessProps): JSX.Element {
   const [countLate, setCountLate] = useState(false);
   const [downstream, setDownstream] = useState(false);
   const from = fromOf(start, time);
-  const request = JSON.stringify({
-    pipeline,
-    from,
-    ...(countLate && { countLate }),
-    ...(downstream && { downstream }),
-  });
+  const params = { pipeline, from, ...(countLate && { countLate }), ...(downstream && { downstream }) };
   return (
-    <div class="reprocess">
+    <div class="previewed">
       <div class="form">
         <Field label="Read again from" list={[ALL, LEFT, TIME, END]} value={start} onValue={setStart} />
         {start === TIME && <Field label="Stored since" type="datetime-local" value={time} onValue={setTime} />}
       </div>
       <Check isOn={countLate} onChange={setCountLate} label="Count late events: close nothing until all are read" />
       <Check isOn={downstream} onChange={setDownstream} label="Also compute the later pipelines with state again" />
-      {from === null ? <p class="quiet">Choose a time.</p> : <Confirmation request={request} onDone={onDone} />}
+      {from === null ? (
+        <p class="quiet">Choose a time.</p>
+      ) : (
+        <Confirmation
+          label="Reprocess"
+          route="pipelines.reprocess"
+          params={params}
+          linesOf={consequencesOf}
+          act={() => ask('pipelines.reprocess', params).then(onDone)}
+        />
+      )}
     </div>
   );
 }
@@ -65,46 +70,14 @@ function fromOf(start: string, time: string): ReprocessOptions['from'] | null {
   return start === ALL ? undefined : start === LEFT ? 'start' : 'end';
 }
 
-function Check({ label, isOn, onChange }: { label: string; isOn: boolean; onChange: (isOn: boolean) => void }) {
-  return (
-    <label class="check">
-      <input type="checkbox" checked={isOn} onChange={({ currentTarget }) => onChange(currentTarget.checked)} />
-      {label}
-    </label>
-  );
-}
-
-/** You can only confirm the request whose consequences you see. @param request  as JSON */
-function Confirmation({ request, onDone }: { readonly request: string; readonly onDone: () => void }): JSX.Element {
-  const previewed = useSettled(request);
-  const preview = useAnswer<ReprocessReport>('pipelines.reprocess', { ...JSON.parse(previewed), dryRun: true });
-  const isCurrent = previewed === request && !preview.isLoading;
-  const report = isCurrent ? preview.answer : null;
-  return (
-    <>
-      <div class="consequence">
-        {isCurrent ? <Problem text={preview.problem} /> : <Loading />}
-        {report !== null && <Consequences {...report} />}
-      </div>
-      <Action
-        kind="danger"
-        disabled={report === null}
-        act={() => ask('pipelines.reprocess', JSON.parse(request)).then(onDone)}
-      >
-        Reprocess
-      </Action>
-    </>
-  );
-}
-
 /** All steps of a definition are one operator. */
 function operatorText(name: string): string {
   return name === 'steps' ? 'all its steps' : `operator ${name}`;
 }
 
-function Consequences({ downstream, deletes, reads, results, warnings }: ReprocessReport): JSX.Element {
+function consequencesOf({ downstream, deletes, reads, results }: ReprocessReport) {
   const { keys, timers, waitingEvents, operators } = deletes;
-  const lines = [
+  return [
     downstream &&
       (downstream.length > 0 ? `Also computes ${downstream.join(', ')} again.` : 'No later pipeline has state.'),
     operators.length > 0 && `Deletes the state and the watermarks of ${operators.map(operatorText).join(', ')}.`,
@@ -117,14 +90,4 @@ function Consequences({ downstream, deletes, reads, results, warnings }: Reproce
       return `Writes results to topic ${topic} again${readers.length > 0 ? `, for ${readers.join(', ')}` : ''}.`;
     }),
   ];
-  return (
-    <>
-      <ul aria-label="Consequences">{lines.map((line) => line && <li key={line}>{line}</li>)}</ul>
-      {warnings.map((text) => (
-        <p key={text} class="notice warn">
-          {capitalized(text)}.
-        </p>
-      ))}
-    </>
-  );
 }
