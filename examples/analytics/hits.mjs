@@ -27,11 +27,12 @@ export async function importHits(app, events) {
   for (let at = 0; at < sorted.length; at += BATCH) await app.publish('hits', sorted.slice(at, at + BATCH));
   await app.catchUp('site');
   // Newer hits have closed the windows of these, before the import or during it.
-  const isReprocessed = !isFirst || (await app.statusOf('site')).discarded?.late > 0;
-  if (isReprocessed) await app.reprocess('site', { countLate: true });
+  const isBackfilled = !isFirst || (await app.statusOf('site')).discarded?.late > 0;
+  // The tables keep their old values, and count live hits, until the new ones are ready.
+  if (isBackfilled) await app.backfill(site);
   // This ends the last visits. The margin is for live hits that are on their way.
   await app.advanceTime('site', Date.now() - 60_000);
-  return { isReprocessed };
+  return { isBackfilled };
 }
 
 /** The sites that have hits. */

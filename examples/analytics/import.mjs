@@ -30,6 +30,11 @@ for (const file of files) {
 }
 if (events.length === 0) refuse('nothing was imported: there are no page views');
 
-const { isReprocessed } = await importHits(app, events);
-console.log(isReprocessed ? 'imported, and computed all tables again' : 'imported');
+try {
+  const { isBackfilled } = await importHits(app, events);
+  console.log(isBackfilled ? 'imported, and computed all tables again' : 'imported');
+} catch (error) {
+  console.error(`${error.message}\nthe import is incomplete: fix that, and repeat it within a day`);
+  process.exitCode = 1;
+}
 await app.stop();

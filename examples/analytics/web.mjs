@@ -78,9 +78,11 @@ function follow(_, response, name) {
 
 async function sendAdmin(request, response, url) {
   const { method, headers } = request;
-  const sent = await admin(
-    new Request(url, { method, headers, body: method === 'POST' ? await bodyOf(request) : null }),
-  );
+  const body = method === 'POST' ? await bodyOf(request) : null;
+  // The page cancels a backfill by closing its request.
+  const closed = new AbortController();
+  response.on('close', () => closed.abort());
+  const sent = await admin(new Request(url, { method, headers, body, signal: closed.signal }));
   await pipeline(sent.body ?? [], response.writeHead(sent.status, Object.fromEntries(sent.headers)));
 }
 

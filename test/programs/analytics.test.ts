@@ -84,6 +84,9 @@ const post = (site: string, hit: unknown) =>
 const cardOf = async () => (await ask<Dashboard>('dashboard')).pipelines[0];
 const isWaiting = async () => (await cardOf())?.findings.some(({ code }) => code === 'target-away') === true;
 const visitorsNow = async () => ((await (await fetch(`${url}/report?site=blog`)).json()) as { now: number }).now;
+const countDays = async () =>
+  (await ask<{ entries: unknown[] }>('keys.history', { pipeline: 'site/days', key: 'shop', limit: 1000 })).entries
+    .length;
 
 type Result = Record<'hits' | 'visitors' | 'pages' | 'countries', unknown> & {
   start: string;
@@ -133,11 +136,20 @@ t(
     const live = ['10.0.0.1', '10.0.0.2', '10.0.0.1'].map((ip) => ({ at: 0, ip, path: MARKUP, agent: '' }));
     for (const hit of live) assert.is((await post('blog', hit)).status, 202);
     await eventually(async () => (await visitorsNow()) === 2, PATIENT);
-    // No reprocess has had a chance to repair anything.
+    // No backfill has had a chance to repair anything.
     await eventually(() => assertEqualsSql(first).then(() => true), { everyMs: 2000 });
 
+    const daysBefore = await countDays();
+    let fewestDays = daysBefore;
     const grown = importLog([...first, ...HITS.filter((_, at) => at % 50 === 49)]);
-    assert.is(await grown.ended, 0, grown.stderr);
+    let exitCode: number | null | undefined;
+    void grown.ended.then((code) => (exitCode = code));
+    // The page never goes blank.
+    await eventually(async () => {
+      fewestDays = Math.min(fewestDays, await countDays());
+      return exitCode !== undefined;
+    }, PATIENT);
+    assert.equal([exitCode, fewestDays], [0, daysBefore], grown.stderr);
     assert.match(grown.stdout, 'computed all tables again');
     await assertEqualsSql(HITS);
     const paths = await ask<{ entries: { key: string; state: number }[] }>('keys.states', {
