@@ -31,7 +31,8 @@ export function describeChange(effects: ChangeEffects, before: unknown, after: u
   const what = `its options have changed (${changed.flatMap(({ keys }) => keys).join(', ')})`;
   const sentences = [...new Set(changed.flatMap(({ effect }) => effect ?? []))];
   if (sentences.length === 0) return { text: `${what}. Its state continues as it is`, touchesState: false };
-  const advice = 'To compute everything under the new options, run "threadkeeper events reprocess"';
+  const advice =
+    'To compute everything under the new options, run "threadkeeper events reprocess". For the tables of a definition, "threadkeeper events backfill" is enough';
   return { text: [what, ...sentences, advice].join('. '), touchesState: true };
 }
 

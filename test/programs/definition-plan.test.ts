@@ -43,7 +43,8 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
       '    changes step daily',
       '    changes table site/days',
     ]);
-    assert.match(lines.join('\n'), /warning: pipeline site: table site\/now begins empty/);
+    assert.match(lines.join('\n'), /warning: pipeline site: table site\/now begins empty.*backfill site\/now"/);
+    assert.match(lines.join('\n'), /step daily continues.*backfill" for a table after it, or else .*reprocess"/);
     assert.not.match(await plan('--json'), /pipelineSteps|operator|\.merged/);
   } finally {
     await running.kill9();

@@ -17,8 +17,6 @@ export interface StepChanges {
   readonly warnings: readonly string[];
 }
 
-const REPROCESS = 'run "threadkeeper events reprocess"';
-
 export function stepChanges(before: readonly StepSummary[], after: readonly StepSummary[]): StepChanges {
   const removed = new Set(before);
   const takeTwin = (step: StepSummary, isTwin: typeof isSameStep) => {
@@ -29,16 +27,27 @@ export function stepChanges(before: readonly StepSummary[], after: readonly Step
   const changed = differing.filter((step) => takeTwin(step, hasSameName));
   const added = differing.filter((step) => !changed.includes(step));
   const lines = (verb: string, steps: Iterable<StepSummary>) => Array.from(steps, (step) => `${verb} ${titleOf(step)}`);
-  const warnings = (steps: Iterable<StepSummary>, effect: string) =>
-    [...steps].filter(isStored).map((step) => `${titleOf(step)} ${effect}`);
+  const warnings = (steps: Iterable<StepSummary>, effectOn: (step: StepSummary) => string) =>
+    [...steps].filter(isStored).map((step) => `${titleOf(step)} ${effectOn(step)}`);
   return {
     lines: [...lines('adds', added), ...lines('removes', removed), ...lines('changes', changed)],
     warnings: [
-      ...warnings(added, `begins empty. To give it the past, ${REPROCESS}`),
-      ...warnings(removed, 'gets no more values, and emits nothing that it still holds'),
-      ...warnings(changed, `continues with what it has stored. To compute that again, ${REPROCESS}`),
+      ...warnings(added, (step) => `begins empty. To give it the past, run ${commandFor(step, after)}`),
+      ...warnings(removed, () => 'gets no more values, and emits nothing that it still holds'),
+      ...warnings(
+        changed,
+        (step) => `continues with what it has stored. To compute that again, run ${commandFor(step, after)}`,
+      ),
     ],
   };
+}
+
+/** A backfill covers only the steps on the way to a table. */
+function commandFor({ table }: StepSummary, steps: readonly StepSummary[]): string {
+  if (table !== null) return `"threadkeeper events backfill ${table}"`;
+  const reprocess = '"threadkeeper events reprocess"';
+  if (steps.every((step) => step.table === null)) return reprocess;
+  return `"threadkeeper events backfill" for a table after it, or else ${reprocess}`;
 }
 
 /** A step without state has only a number in its name, which moves when you add another one before it. */

@@ -29,6 +29,7 @@ interface NoticeKind {
 }
 
 const REPAIR = 'To repair earlier results, then run: threadkeeper events reprocess PIPELINE';
+const REPAIR_TABLES = `${REPAIR}. For its tables alone, this is enough: threadkeeper events backfill PIPELINE`;
 
 export const LET_FEEDER_CATCH_UP = 'Let that feeder catch up, or have it write to another topic.';
 
@@ -89,22 +90,22 @@ export const NOTICE_KINDS = {
   },
   'filtered-row': {
     label: 'Change of a row dropped',
-    advice: `To take such a row out of its group, remove the filter, and return null from the function of groupBy. ${REPAIR}`,
+    advice: `To take such a row out of its group, remove the filter, and return null from the function of groupBy. ${REPAIR_TABLES}`,
     isLogged: 'once',
   },
   'replaced-window': {
     label: 'Row of a window replaced',
-    advice: `To keep a row for each window, put .keyBy(({ key, start }) => key + ' ' + start) right after the window's aggregate. ${REPAIR}`,
+    advice: `To keep a row for each window, put .keyBy(({ key, start }) => key + ' ' + start) right after the window's aggregate. ${REPAIR_TABLES}`,
     isLogged: 'once',
   },
   'count-of-false': {
     label: 'Count of false',
-    advice: `To count the values that meet a condition, pass the function as where, and not as of. ${REPAIR}`,
+    advice: `To count the values that meet a condition, pass the function as where, and not as of. ${REPAIR_TABLES}`,
     isLogged: 'once',
   },
   'empty-aggregate': {
     label: 'Aggregate without values',
-    advice: `If its function of reads a misspelt field, correct that. ${REPAIR}`,
+    advice: `If its function of reads a misspelt field, correct that. ${REPAIR_TABLES}`,
     isLogged: 'once',
   },
   'times-in-seconds': {
@@ -119,13 +120,13 @@ export const NOTICE_KINDS = {
   },
   'early-hopping': {
     label: 'Early hopping window',
-    advice: `For the last sizeMs at any moment, use window({ sliding: { sizeMs } }). For the last complete window, remove early. ${REPAIR}`,
+    advice: `For the last sizeMs at any moment, use window({ sliding: { sizeMs } }). For the last complete window, remove early. ${REPAIR_TABLES}`,
     isLogged: 'once',
   },
   'kept-partial': {
     label: 'Partial result kept',
     advice:
-      "A key's next complete window replaces its result. To compute them all again now, run: threadkeeper events reprocess PIPELINE",
+      "A key's next complete window replaces its result. To compute them all again now, run: threadkeeper events backfill PIPELINE",
     isLogged: 'once',
   },
   'reads-own-output': {
