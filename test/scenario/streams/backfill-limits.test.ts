@@ -89,8 +89,7 @@ t('it is refused while a dead letter is open, and counts that event once after i
 
 t('it does not switch if a dead letter has come meanwhile', async () => {
   const call = async (value: number) => {
-    if (factor === 10 && value === 1)
-      await app.publish('numbers', [at(2, 'a', 'bad')]).then(() => app.catchUp('p'));
+    if (factor === 10 && value === 1) await app.publish('numbers', [at(2, 'a', 'bad')]).then(() => app.catchUp('p'));
     return scaled(value);
   };
   const app: Runtime = await site.deploy(defined((values) => values.mapAsync(call).scan(add, 0).keep()));

@@ -287,6 +287,7 @@ t('an abort ends it with the reason of its signal', async () => {
   const { app, backfill } = await startHeld({ signal: caller.signal });
   caller.abort(new Error('enough'));
   await assert.rejects(backfill, /^(Error: )?enough$/);
+  assert.ok(site.lines.some((line) => line.includes('the backfill of p has ended with nothing changed: enough')));
   assert.equal([await valuesOf(app, 'p'), scratchStores()], [{ a: 101, b: 102 }, []]);
 });
 

@@ -35,6 +35,8 @@ interface Work {
 
 export class Backfill {
   isSwitching = false;
+  /** Something has ended it, and it only has to delete its files. */
+  isEnding = false;
   readonly #running: RunningPipelines;
   readonly #table: string;
   readonly #request: BackfillRequest;
@@ -68,13 +70,15 @@ export class Backfill {
     try {
       return await withAnySignal([given], (signal, end) => this.#untilEnded(signal, (cause) => end(new Error(cause))));
     } catch (error) {
-      if (!this.isSwitching && (error instanceof Refusal || (given?.aborted && error === given.reason))) throw error;
+      const isRefusedOrAborted =
+        !this.isSwitching && (error instanceof Refusal || (given?.aborted && error === given.reason));
+      if (isRefusedOrAborted && this.#work === null) throw error;
       const outcome = this.isSwitching
         ? 'was interrupted in its switch, so repeat it'
         : 'has ended with nothing changed';
       const text = `the backfill of ${this.#table} ${outcome}: ${messageOf(error)}`;
-      this.#live.services.seams.log.warn(text);
-      throw new Error(text, { cause: error });
+      this.#log('warn', text);
+      throw isRefusedOrAborted ? error : new Error(text, { cause: error });
     }
   }
 
@@ -82,6 +86,7 @@ export class Backfill {
   async #untilEnded(signal: AbortSignal, end: (cause: string) => void): Promise<BackfillReport> {
     const { lock } = this.#running;
     const stops: (() => void)[] = [];
+    signal.addEventListener('abort', () => (this.isEnding = !this.isSwitching), { once: true });
     let onEnded = (): void => {};
     const ended = new Promise<void>((resolve) => (onEnded = resolve));
     const giveWay = (holder: string): Promise<void> => {
@@ -105,6 +110,10 @@ export class Backfill {
     }
   }
 
+  #log(level: 'info' | 'warn', text: string): void {
+    this.#running.services.seams.log[level](`${this.#live.name}: ${text}`);
+  }
+
   #plan(signal: AbortSignal): Promise<Plan> {
     return raceAbort(planBackfill(this.#live, this.#table, { ...this.#request, signal }), signal);
   }
@@ -117,8 +126,8 @@ export class Backfill {
       throw live.isPaused || live.sink.heldBecause !== null ? live.refusal(messageOf(error)) : error;
     });
     const plan = await this.#plan(signal);
-    const { log } = live.services.seams;
-    log.info(`a backfill computes ${plan.report.tables.join(', ')} again`);
+    const tables = plan.report.tables.join(', ');
+    this.#log('info', `a backfill computes ${tables} again`);
     const shadow = new Shadow(live, plan, { skipFailed: this.#request.skipFailed === true, signal });
     const reader = new Reader(live, plan, signal);
     try {
@@ -126,7 +135,10 @@ export class Backfill {
       this.#work = { plan, reader, shadow, signal };
       await this.#approach(this.#work);
       const changed = await this.#switchWhenReady(this.#work);
-      log.info(`the backfill is done (values changed: ${changed}, events and results skipped: ${shadow.failed})`);
+      this.#log(
+        'info',
+        `the backfill of ${tables} is done (values changed: ${changed}, failures skipped: ${shadow.failed})`,
+      );
       return {
         ...plan.report,
         changed,

@@ -15,6 +15,7 @@ export class Backfills {
   readonly #running: RunningPipelines;
   /** By the name of their definition. */
   readonly #open = new Map<string, Backfill>();
+  readonly #ends = new Map<string, Promise<unknown>>();
   /** By stored name: the removal of the stores that a crash has left. None rejects. */
   readonly #cleanups = new Map<string, Promise<void>>();
 
@@ -31,10 +32,13 @@ export class Backfills {
     const [{ Backfill }] = await Promise.all([import('./backfill.ts'), this.#cleanUp(storedName)]);
     const backfill = new Backfill(this.#running, table, request);
     if (request.dryRun === true) return await backfill.preview();
+    if (this.#open.get(name)?.isEnding) await this.#ends.get(name);
     if (this.#open.has(name))
       throw new Refusal(`pipeline ${name} already has a backfill in progress: wait until it finishes`);
     this.#open.set(name, backfill);
-    return await inEmptyContext(() => backfill.run()).finally(() => this.#open.delete(name));
+    const running = inEmptyContext(() => backfill.run()).finally(() => this.#open.delete(name));
+    this.#ends.set(name, Promise.allSettled([running]));
+    return await running;
   }
 
   hasPartitions(pipeline: string): boolean {
@@ -50,11 +54,10 @@ export class Backfills {
   *#remarks(): Iterable<Remark> {
     for (const { config } of this.#definitions()) {
       const noted = this.#notedIn(config.name);
-      const remarks = [
-        this.#open.get(config.name)?.remark,
-        noted && lackedPast(noted, this.#running.services.seams.clock.now()),
-      ];
-      yield* remarks.filter((remark) => remark != null);
+      // During a backfill, the command that the other notice advises would be refused.
+      const remark =
+        this.#open.get(config.name)?.remark ?? (noted && lackedPast(noted, this.#running.services.seams.clock.now()));
+      if (remark !== null) yield remark;
     }
   }
 
