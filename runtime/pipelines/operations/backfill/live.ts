@@ -176,9 +176,9 @@ export class LiveDefinition {
     const { topic, subscription } = this.sink.intake;
     if (topic instanceof InputsTopic) return topic.inputs.reader?.inputs.settled() ?? [];
     const places = await Promise.all(this.partitions.map(async (partition) => await subscription.offsetsOf(partition)));
-    return [
-      { topic: topic.name, topicId: places[0]?.topicId ?? '', offsets: places.map(({ unsettled }) => unsettled) },
-    ];
+    // On Kafka, a subscription puts the cluster before the topic's id.
+    const topicId = places[0]?.topicId?.split('/').at(-1) ?? '';
+    return [{ topic: topic.name, topicId, offsets: places.map(({ unsettled }) => unsettled) }];
   }
 
   /** Call it while the definition stands still. @returns why it cannot switch yet. Null if it can @throws Refusal */

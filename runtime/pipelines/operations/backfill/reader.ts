@@ -79,8 +79,9 @@ export class Reader {
   #limitOf(start: InputPosition, positions: readonly InputPosition[]): InputPosition {
     const { topic, topicId } = start;
     // The definition may not have read a new input yet.
-    const { offsets: handled = [] } =
-      positions.find((one) => one.topic === topic && [topicId, ''].includes(one.topicId)) ?? {};
+    const { offsets: handled = [], topicId: handledId = '' } = positions.find((one) => one.topic === topic) ?? {};
+    // To read nothing instead would delete every value.
+    if (![topicId, ''].includes(handledId)) throw new Error(`topic ${topic} was created again. Repeat it`);
     if (handled.length > start.offsets.length) throw new Error(`topic ${topic} has grown. Repeat it`);
     const offsets = start.offsets.map((first, partition) => Math.max(first, handled[partition] ?? 0));
     if (offsets.some((offset, partition) => offset < offsetIn(this.#limits, topic, partition)))
