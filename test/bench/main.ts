@@ -1,5 +1,6 @@
 /** `npm run bench -- <name>`: finds the bench of that name and runs it. */
 
+import { backfillBench } from './backfill-bench.ts';
 import { backupBench } from './backup-bench.ts';
 import { chunksBench } from './chunks-bench.ts';
 import { clientBench } from './client-bench.ts';
@@ -70,6 +71,7 @@ const BENCHES = {
   'step-threads': stepThreadsBench,
   hold: holdBench,
   'live-tables': liveTablesBench,
+  backfill: backfillBench,
   'operator-state': operatorStateBench,
   subscribers: subscribersBench,
   selections: selectionsBench,

@@ -78,6 +78,8 @@ export const HELP = `npm run bench -- <name> [options]
   tenants     reading a backlog of 100,000 into the index (--only read), and 1,000,000 waiting jobs or tasks (--only memory)
   live-tables examples/analytics: an import and its disk (--only import), ten hits per second (live); the slots of mapAsync (calls),
               and its cost (instant); its tables on a backlog (together, apart), with 50 hits per second (dense) and 1,000 sites (sites). Separate several by |
+  backfill    a backfill of 100,000 keys: its processor time beside a reprocess (--only cost), and the delay of live events (live).
+              Only with --only memory: 5,000,000 keys in a heap of 256 MiB, which takes long (--quick: a hundredth of each)
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
               Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).

@@ -1,0 +1,113 @@
+/** One measurement of backfill-bench.ts, in its folder. It prints its figures. */
+
+import { strictEqual } from 'node:assert';
+import { setTimeout as pause } from 'node:timers/promises';
+import { defineApp } from 'threadkeeper';
+import { definePipeline } from 'threadkeeper/streams';
+import { publish } from './streams/backlogs.ts';
+
+export type Side = 'cost' | 'live' | 'memory';
+export type Figures = Partial<
+  Record<'backfill' | 'reprocess' | 'ratio' | 'alone' | 'beside' | 'samples' | 'longest' | 'seconds' | 'heap', number>
+>;
+
+const LIVE_EVERY_MS = 10;
+const side = process.argv[2] as Side;
+const keys = Number(process.argv[3]);
+const eventsPerKey = side === 'memory' ? 1 : 5;
+/** Raising it stands for a deploy that changes every value. */
+let factor = 1;
+
+const totals = definePipeline('totals', (from) =>
+  from('numbers')
+    .scan((total, _, { key }) => total + (key === 'live' ? 1 : factor), 0)
+    .keep(),
+);
+const app = defineApp({ handlers: [totals], env: {}, log: (level, text) => console.error(level, text) });
+
+async function checkLastKey(): Promise<void> {
+  strictEqual(await app.stateOf(totals, `key-${keys - 1}`), eventsPerKey * factor);
+}
+
+async function backfill(): Promise<void> {
+  factor += 1;
+  strictEqual((await app.backfill(totals)).changed, keys);
+  await checkLastKey();
+}
+
+async function reprocess(): Promise<void> {
+  factor += 1;
+  await app.reprocess('totals', { countLate: true });
+  await app.catchUp('totals');
+  await checkLastKey();
+}
+
+async function processorMsOf(work: () => Promise<void>): Promise<number> {
+  const before = process.cpuUsage();
+  await work();
+  const { user, system } = process.cpuUsage(before);
+  return (user + system) / 1000;
+}
+
+/** The first round only compiles the code. */
+async function cost(): Promise<Figures> {
+  await backfill();
+  await reprocess();
+  const [ofBackfill, ofReprocess] = [await processorMsOf(backfill), await processorMsOf(reprocess)];
+  return { backfill: ofBackfill, reprocess: ofReprocess, ratio: (100 * ofBackfill) / ofReprocess };
+}
+
+interface Trip {
+  readonly sentMs: number;
+  readonly waitMs: number;
+}
+
+/** Sends at a steady rate, whether or not the earlier events have arrived. The key's total says which have. */
+async function tripsDuring(work: () => Promise<unknown>): Promise<readonly Trip[]> {
+  const first = (await app.stateOf(totals, 'live')) ?? 0;
+  const [sent, trips]: [number[], Trip[]] = [[], []];
+  const subscription = app.states$(totals, { prefix: 'live' }).subscribe(({ state = 0 }) => {
+    for (const sentMs of sent.slice(trips.length, state - first))
+      trips.push({ sentMs, waitMs: performance.now() - sentMs });
+  });
+  const timer = setInterval(() => {
+    sent.push(performance.now());
+    void app.publish('numbers', { type: 'n', partitionkey: 'live', data: 1 });
+  }, LIVE_EVERY_MS);
+  await work().finally(() => clearInterval(timer));
+  while (trips.length < sent.length) await pause(LIVE_EVERY_MS);
+  subscription.unsubscribe();
+  return trips;
+}
+
+function percentileOf(trips: readonly Trip[], share: number): number {
+  const waits = trips.map(({ waitMs }) => waitMs).sort((a, b) => a - b);
+  return waits[Math.ceil(share * waits.length) - 1] ?? Number.NaN;
+}
+
+/** The event that waits longest is the first one that has met the switch. */
+async function live(): Promise<Figures> {
+  await tripsDuring(backfill);
+  const alone = await tripsDuring(() => pause(3000));
+  const trips = await tripsDuring(backfill);
+  const longest = percentileOf(trips, 1);
+  const before = trips.slice(
+    0,
+    trips.findIndex(({ waitMs }) => waitMs === longest),
+  );
+  return { alone: percentileOf(alone, 0.99), beside: percentileOf(before, 0.99), samples: before.length, longest };
+}
+
+async function memory(): Promise<Figures> {
+  let heapBytes = process.memoryUsage().heapUsed;
+  const timer = setInterval(() => (heapBytes = Math.max(heapBytes, process.memoryUsage().heapUsed)), 100);
+  const startMs = performance.now();
+  await backfill().finally(() => clearInterval(timer));
+  return { seconds: (performance.now() - startMs) / 1000, heap: heapBytes / 2 ** 20 };
+}
+
+await app.start();
+await publish(app, 'numbers', eventsPerKey * keys, (at) => ({ type: 'n', partitionkey: `key-${at % keys}`, data: 1 }));
+await app.catchUp('totals');
+console.log(JSON.stringify(await { cost, live, memory }[side]()));
+await app.stop();
