@@ -174,7 +174,12 @@ export class LiveDefinition {
 
   async #positions(): Promise<readonly InputPosition[]> {
     const { topic, subscription } = this.sink.intake;
-    if (topic instanceof InputsTopic) return topic.inputs.reader?.inputs.settled() ?? [];
+    if (topic instanceof InputsTopic) {
+      const settled = topic.inputs.reader?.inputs.settled();
+      // An empty position would delete every value.
+      if (settled == null) throw new Error(MOVED);
+      return settled;
+    }
     const places = await Promise.all(this.partitions.map(async (partition) => await subscription.offsetsOf(partition)));
     // On Kafka, a subscription puts the cluster before the topic's id.
     const topicId = places[0]?.topicId?.split('/').at(-1) ?? '';
