@@ -241,7 +241,7 @@ t('on the event log, a position that goes back halts the pipeline before its com
 });
 
 t('a test file fails if a process that it has started reports a violation, although its tests pass', () => {
-  const url = (path: string): string => JSON.stringify(new URL(`../../../../../../${path}`, import.meta.url).href);
+  const url = (path: string): string => JSON.stringify(new URL(`../../../../../${path}`, import.meta.url).href);
   const child = `const { reportToTests } = await import(${url('runtime/kit/test-checks.js')});
     reportToTests(new Error('E1: planted'));`;
   const file = `import { execFileSync } from 'node:child_process';
