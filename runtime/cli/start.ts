@@ -13,7 +13,6 @@ import {
   leaveClosedTerminal,
 } from '../app/services/signals/terminal.ts';
 import { CommandHost } from '../app/start/define-app/command-host.ts';
-import { openBesideOthers, untilStopped } from '../app/start/join/open-beside.ts';
 import {
   loadForStart,
   type OpenedRuntime,
@@ -120,6 +119,7 @@ async function open(
   options: RuntimeOptions,
   stopping: AbortSignal,
 ): Promise<OpenedRuntime | null> {
+  const { openBesideOthers } = await import('../app/start/join/open-beside.ts');
   const { loaded, start } = await loadForStart(options).catch(async (error: unknown) => {
     if (options.pipelines !== false) throw error;
     const { commandOptions } = await import('../app/start/define-app/app-config.ts');
@@ -134,6 +134,7 @@ async function openAsSuccessor(
   options: RuntimeOptions,
   stopping: AbortSignal,
 ): Promise<OpenedRuntime | null> {
+  const { untilStopped } = await import('../app/start/join/open-beside.ts');
   const { Succession } = await import('../app/start/join/succession.ts');
   const succession = await Succession.enter(options, threads);
   // Scripts wait for this line before they stop the old process.

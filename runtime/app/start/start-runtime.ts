@@ -11,7 +11,6 @@ import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
-import { idleTimer, within } from '../../kit/race-abort.ts';
 import type { Config, RunningConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { openControlSocket } from '../api/sockets/control-socket.ts';
 import type { Connect } from '../assembly/parts/ensemble-part.ts';
@@ -314,6 +313,7 @@ async function startPage(ensemble: EnsembleConfig, log: Log): Promise<StartedPag
   });
   try {
     const { openPage } = await import('../api/page-server/page-server.ts');
+    const { idleTimer, within } = await import('../../kit/race-abort.ts');
     const { address, close } = await openPage({ ui, ensemble, runtime: () => runtime, log });
     return {
       address,

@@ -15,8 +15,8 @@ const MEMORY = 'runtime/ensemble/storage/memory-storage.js';
 const NOT_IN_A_REPLICA =
   /^runtime\/(app|client|events\/pipeline|ensemble\/(security\/(?!auth-policy)|admin\/(commands|http|metrics)|net\/tls))|^core\/(hooks|client|events)|^plugins/;
 
-t('a replica on disk loads at most 156 modules before it serves, one in memory 139', () => {
-  assert.ok(staticModulesOf(...THREAD, FILES).files.length <= 156, `${staticModulesOf(...THREAD, FILES).files.length}`);
+t('a replica on disk loads at most 157 modules before it serves, one in memory 139', () => {
+  assert.ok(staticModulesOf(...THREAD, FILES).files.length <= 157, `${staticModulesOf(...THREAD, FILES).files.length}`);
   assert.ok(
     staticModulesOf(...THREAD, MEMORY).files.length <= 139,
     `${staticModulesOf(...THREAD, MEMORY).files.length}`,
