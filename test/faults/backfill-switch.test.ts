@@ -4,6 +4,7 @@
 import { cpSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
 import { powerCutsOf, restoreDisk } from '../support/sync-record.ts';
@@ -56,6 +57,8 @@ async function checkRecovery(dataDir: string): Promise<'old' | 'new' | 'unfinish
   code.factor = 10;
   return await withApp(dataDir, async (app) => {
     await app.catchUp('p');
+    // The finding comes from the steps' state. Without a backlog, `catchUp` does not wait until that is loaded.
+    await eventually(async () => ((await app.statusOf('p')).eventTime?.length ?? 0) > 0);
     const [factor = 0, ...others] = await checkFactors(app, [1, 10]);
     const isUnfinished = await hasFinding(app);
     assert.ok(isUnfinished || others.length === 0, 'old and new values, and no finding');

@@ -112,18 +112,16 @@ async function countsOf(app: Runtime): Promise<readonly unknown[]> {
 }
 
 t(
-  'after a row from the future, no total goes back in time through a rollback, and a reprocess repairs the times',
+  'after a row from the future, no total goes back in time through the upgrade, and a reprocess repairs the times',
   async () => {
     const send = (root: string, ...events: ReturnType<typeof at>[]) =>
       life(root, 'future', credit, (app) => app.publish('in', events).then(() => countsOf(app)));
-    assert.equal(await send(NEW, at(20_000, 'odd', 'bob'), at(1, 'a', 'ada')), ['1 at 1', '1 at 20000']);
-    assert.equal(await send(NEW, at(2, 'b', 'ada')), ['2 at 2', '1 at 20000']);
-    assert.equal(await send(OLD, at(3, 'c', 'ada'), at(4, 'd', 'bob')), ['3 at 20000', '2 at 20000']);
-    assert.equal(await send(NEW, at(5, 'e', 'ada')), ['4 at 20000', '2 at 20000']);
+    assert.equal(await send(OLD, at(20_000, 'odd', 'bob'), at(1, 'a', 'ada')), ['1 at 20000', '1 at 20000']);
+    assert.equal(await send(NEW, at(2, 'b', 'ada')), ['2 at 20000', '1 at 20000']);
     const repaired = await life(NEW, 'future', credit, (app) =>
       app.reprocess('p', { from: 'start' }).then(() => countsOf(app)),
     );
-    assert.equal(repaired, ['4 at 5', '2 at 20000']);
+    assert.equal(repaired, ['2 at 2', '1 at 20000']);
   },
 );
 

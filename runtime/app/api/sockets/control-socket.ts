@@ -3,7 +3,6 @@
 import { openAdminServer } from '../../../ensemble/admin/admin-server.ts';
 import type { ProcessAddress } from '../../../ensemble/admin/admin-sockets.ts';
 import { describeError, type Log } from '../../../kit/logger.ts';
-import { idleTimer, within } from '../../../kit/race-abort.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 
 /** How long `status` waits for the pipelines to start, so that it can include them. */
@@ -30,6 +29,7 @@ export async function openControlSocket(address: ProcessAddress, log: Log): Prom
     const { close } = await openAdminServer(address, async (request) => {
       const { adminRequests, REPLICA_REQUESTS } = await import('../requests/all-requests.ts');
       const { joinRequests } = await import('./owner-socket.ts');
+      const { idleTimer, within } = await import('../../../kit/race-abort.ts');
       const { runtime, begun } = await opened;
       // `status` also answers while the pipelines wait for space on a full disk.
       await (request in REPLICA_REQUESTS ? within(STARTING_MS, begun, idleTimer) : begun);
