@@ -31,6 +31,8 @@ export class WaitingValues {
   readonly #queues: CacheKind<Queue>;
   /** Null until a value has failed. */
   #held: WeakMap<StepState, HeldKeys> | null = null;
+  /** The states from which it has taken a value since they were loaded. */
+  readonly #tried = new WeakSet<StepState>();
 
   /** @param onWait  called when the value that was released last has to wait again */
   constructor({ name, context }: StepSetup, onWait = (): void => {}) {
@@ -59,8 +61,13 @@ export class WaitingValues {
       isOriginal: true,
     };
     // Only the new format can store both a `Date` and a later turn.
-    const mayMove = stored.dates === undefined || this.#hasNewFormat();
+    const mayMove = this.#mayHaveOutage(scope.state) && (stored.dates === undefined || this.#hasNewFormat());
     this.#queueIn(scope.state).add(item, mayMove ? turnMsOf(timeMs, scope) : timeMs);
+  }
+
+  /** After a start, no key is held until a value is tried again. Without an outage, a late value keeps its own turn. */
+  #mayHaveOutage(state: StepState): boolean {
+    return this.#held?.has(state) === true || !this.#tried.has(state);
   }
 
   /** Null unless a key is held. */
@@ -91,6 +98,7 @@ export class WaitingValues {
     const { state } = scope;
     if (this.dueMs(state) > Math.round(scope.watermarkMs)) return NOTHING;
     const value = this.#takeFirst(state);
+    this.#tried.add(state);
     if (isGroupHead(value)) this.#queueIn(state).follow(value);
     if (!this.heldIn(state)?.has(value.item.key))
       return [{ type: 'result', item: value.item, waitAlone: (error) => this.#keep(value, error, scope) }];
