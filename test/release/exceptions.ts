@@ -43,8 +43,8 @@ export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correcti
   '0.1.3': [
     {
       program: 'lags',
-      reason: 'a corrected wrong result: a definition that merges has a group on Kafka',
-      correct: (lines) => lines.map((line) => line.replace(/(?<=-merging Kafka group) missing$/, ' listed')),
+      reason: 'a corrected wrong result: a definition that merges has a group on Kafka, and on our own port',
+      correct: (lines) => lines.map((line) => line.replace(/(?<=-merging (Kafka|log) group) missing$/, ' listed')),
     },
     {
       program: 'lags',

@@ -12,10 +12,9 @@ import {
   movedInputsPath,
   positionIn,
 } from '../../../core/events/groups/merge-position.ts';
+import { readCheckpoints } from '../shared/checkpoints.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
 import { jsonIn } from '../shared/znodes.ts';
-
-const PIPELINES_PATH = '/threadkeeper/pipelines';
 
 export interface MovedTopic {
   readonly sourceId: string;
@@ -33,8 +32,8 @@ export async function moveMerges(
   { sourceId, targetId, translate }: MovedTopic,
 ): Promise<ReadonlyMap<string, readonly number[]>> {
   const ofDefinitions = new Map<string, readonly number[]>();
-  for (const pipeline of await znodes.children(PIPELINES_PATH)) {
-    const checkpoint = mergePositionIn(await readJson(znodes, `${PIPELINES_PATH}/${pipeline}/checkpoint`));
+  for (const [pipeline, json] of await readCheckpoints(znodes)) {
+    const checkpoint = mergePositionIn(json);
     const { merged } = checkpoint;
     if (merged.length === 0) continue;
     const path = movedInputsPath(pipeline);

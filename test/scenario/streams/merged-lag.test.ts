@@ -1,8 +1,10 @@
-/** The lag of a definition that merges, as its metrics show it. */
+/** The lag of a definition that merges, as its metrics and Kafka's tools show it. */
 
+import { Kafka, logLevel } from 'kafkajs';
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import { defineApp } from '../../../runtime/app/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { findFreePorts } from '../../support/free-ports.ts';
 import { parsePrometheusText } from '../../support/prometheus-text.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
@@ -57,5 +59,50 @@ t('each event that the steps have not handled counts once, in its input', async 
     directory.remove();
   }
 });
+
+t(
+  "Kafka's tools see its position as a group that they cannot delete, and a consumer with its name skips nothing",
+  async () => {
+    const directory = makeTemporaryDirectory('merged-lag');
+    const [kafkaPort = 0] = await findFreePorts(1);
+    const config = {
+      ensemble: { kafkaPort, replicas: 1, kafkaInitialRebalanceDelayMs: 0 },
+      topics: { more: { partitions: 1 } },
+    };
+    const app = defineApp({ handlers: [totals], cwd: directory.path, config, log() {} });
+    const kafka = new Kafka({ brokers: [`127.0.0.1:${kafkaPort}`], logLevel: logLevel.NOTHING });
+    const [admin, consumer] = [kafka.admin(), kafka.consumer({ groupId: 'totals' })];
+    try {
+      await app.publish('more', [at(1, 'a', 1), at(2, 'a', 1)]);
+      await app.catchUp('totals');
+      await app.pause('totals');
+      await app.publish('more', at(3, 'a', 1));
+      await admin.connect();
+      await eventually(async () => {
+        const ofMore = (await admin.fetchOffsets({ groupId: 'totals' })).find(({ topic }) => topic === 'more');
+        return ofMore?.partitions[0]?.offset === '2';
+      });
+      assert.ok((await admin.listGroups()).groups.some(({ groupId }) => groupId === 'totals'));
+      assert.is((await admin.describeGroups(['totals'])).groups[0]?.state, 'Stable');
+      assert.is(
+        await admin.deleteGroups(['totals']).then(
+          () => 'deleted',
+          () => 'refused',
+        ),
+        'refused',
+      );
+
+      await consumer.subscribe({ topic: 'more', fromBeginning: true });
+      const first = new Promise<string>((resolve, reject) => {
+        consumer.run({ eachMessage: async ({ message }) => resolve(message.offset) }).catch(reject);
+      });
+      assert.is(await first, '0');
+    } finally {
+      await Promise.all([admin.disconnect(), consumer.disconnect()]);
+      await app.stop();
+      directory.remove();
+    }
+  },
+);
 
 t.run();

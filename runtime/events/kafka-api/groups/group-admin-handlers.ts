@@ -17,7 +17,11 @@ const MemberType = { classic: 0, consumer: 1, process: 1 } as const;
 /** The kind of a group that has offsets, but has never had a Kafka client as a member. */
 const OFFSETS_ONLY: GroupKind = { type: 'classic', protocolType: CONSUMER_PROTOCOL, generation: 0 };
 
-export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget, cluster }: GroupParts): ApiHandlers {
+/** That of a definition that merges. Kafka's tools leave the offsets of a stable group alone. */
+const MERGING = { ...OFFSETS_ONLY, state: 'Stable' };
+
+export function groupAdminHandlers(parts: GroupParts): ApiHandlers {
+  const { coordinator, offsets, topics, saved, merges, budget, cluster } = parts;
   const exists = async (groupId: string): Promise<boolean> => saved.kinds.has(groupId) || (await offsets.has(groupId));
   const emptyGroup = (groupId: string) => ({ ...(saved.kinds.get(groupId) ?? OFFSETS_ONLY), state: 'Empty' });
   return {
@@ -26,8 +30,9 @@ export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget
       if (cluster.brokers(context)[0]?.id !== context.broker) return { groups: [] };
       const live = coordinator.groups;
       const names = new Set([...live.keys(), ...saved.kinds.keys(), ...(await offsets.groups())]);
-      const groups = [...names].map((groupId) => {
-        const { protocolType, state: groupState, type: groupType } = live.get(groupId) ?? emptyGroup(groupId);
+      const groups = [...new Set([...names, ...(await merges()).keys()])].map((groupId) => {
+        const group = names.has(groupId) ? (live.get(groupId) ?? emptyGroup(groupId)) : MERGING;
+        const { protocolType, state: groupState, type: groupType } = group;
         return { groupId, protocolType, groupState, groupType };
       });
       return {
@@ -45,6 +50,8 @@ export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget
         const none = { groupId, protocolData: '', members: [] };
         const { protocolType } = emptyGroup(groupId);
         if (await exists(groupId)) return { ...none, groupState: 'Empty', protocolType, authorizedOperations };
+        if ((await merges()).has(groupId))
+          return { ...none, groupState: MERGING.state, protocolType, authorizedOperations };
         const dead = { ...none, groupState: 'Dead', protocolType: '' };
         if (version < 6) return dead;
         return { ...dead, errorCode: KafkaErrorCode.groupIdNotFound, errorMessage: notFound(groupId) };
@@ -76,7 +83,10 @@ export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget
     async deleteGroups({ groupsNames }) {
       const results = groupsNames.map(async (groupId) => {
         if (coordinator.members(groupId) !== null) return { groupId, errorCode: KafkaErrorCode.nonEmptyGroup };
-        if (!(await exists(groupId))) return { groupId, errorCode: KafkaErrorCode.groupIdNotFound };
+        if (!(await exists(groupId))) {
+          const isMerging = (await merges()).has(groupId);
+          return { groupId, errorCode: isMerging ? KafkaErrorCode.nonEmptyGroup : KafkaErrorCode.groupIdNotFound };
+        }
         await offsets.removeGroup(groupId);
         budget.releaseOffsets(groupId);
         if (coordinator.members(groupId) === null) await saved.remove(groupId);

@@ -13,6 +13,7 @@ import { ClientOffsets } from './client-offsets.ts';
 import { groupAdminHandlers } from './group-admin-handlers.ts';
 import { GroupBudget } from './group-budget.ts';
 import { type GroupParts, membershipHandlers } from './membership-handlers.ts';
+import { readMergeGroups } from './merge-groups.ts';
 import { checkCommit, offsetHandlers } from './offset-handlers.ts';
 import { SavedGroups } from './saved-groups.ts';
 
@@ -47,6 +48,7 @@ export class KafkaGroups implements GroupsOfTransactions {
       coordinator,
       budget: this.#budget,
       saved: this.#saved,
+      merges: () => readMergeGroups(services.znodes, known),
       topics: known,
       cluster,
       seams,

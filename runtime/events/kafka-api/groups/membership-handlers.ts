@@ -17,6 +17,7 @@ import type { GroupCoordinator } from '../../topics/groups/group-coordinator.ts'
 import type { KnownTopics } from '../../topics/groups/known-topics.ts';
 import type { ClientOffsets } from './client-offsets.ts';
 import type { GroupBudget } from './group-budget.ts';
+import type { MergeGroups } from './merge-groups.ts';
 import type { SavedGroups } from './saved-groups.ts';
 
 /** Apache Kafka's group.min.session.timeout.ms and group.max.session.timeout.ms. */
@@ -33,6 +34,7 @@ export interface GroupParts {
   readonly coordinator: GroupCoordinator;
   readonly offsets: ClientOffsets;
   readonly saved: SavedGroups;
+  readonly merges: () => Promise<MergeGroups>;
   readonly budget: GroupBudget;
   readonly topics: KnownTopics;
   readonly cluster: Pick<Cluster, 'brokers'>;

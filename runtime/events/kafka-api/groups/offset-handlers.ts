@@ -1,5 +1,6 @@
 /** The APIs for the offsets of groups: OffsetCommit, OffsetFetch, OffsetDelete. */
 
+import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
 import type { RequestOf, ResponseOf } from '../../../../core/events/kafka/api.ts';
 import type { apis } from '../../../../core/events/kafka/apis.ts';
 import { errorCodeOf, KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
@@ -122,11 +123,26 @@ export function faultOfOffset(
   return isLong ? KafkaErrorCode.offsetMetadataTooLarge : KafkaErrorCode.none;
 }
 
+/**
+ * Tools ask for all offsets, and consumers name their partitions. So a consumer with the name of a definition never skips what that
+ * has read.
+ */
+async function committedIn(
+  { coordinator, offsets, merges }: GroupParts,
+  groupId: string,
+  places: readonly TopicPartition[] | undefined,
+): Promise<ReadonlyMap<TopicPartition, Pick<CommittedOffset, 'offset' | 'client'>>> {
+  const own = await offsets.read(groupId, places ?? null);
+  if (places !== undefined || own.size > 0 || coordinator.members(groupId) !== null) return own;
+  return (await merges()).get(groupId) ?? own;
+}
+
 async function fetchGroup(
-  { coordinator, offsets, topics, pendingOffsets, seams }: GroupParts,
+  parts: GroupParts,
   { groupId, memberId, memberEpoch, topics: named }: FetchedGroup,
   { requireStable, hasIds }: { readonly requireStable: boolean; readonly hasIds: boolean },
 ): Promise<NonNullable<FetchAnswer['groups']>[number]> {
+  const { coordinator, topics, pendingOffsets, seams } = parts;
   const refused = errorCodeOf(() => coordinator.modern(groupId)?.checkFetch(memberId, memberEpoch));
   if (refused !== KafkaErrorCode.none) return { groupId, errorCode: refused, topics: [] };
   if (hasIds) await topics.refresh(named?.map(({ topicId }) => topicId));
@@ -136,7 +152,7 @@ async function fetchGroup(
     name === null ? [] : partitionIndexes.map((partition) => topicPartition(name, partition)),
   );
   try {
-    const committed = await offsets.read(groupId, places ?? null);
+    const committed = await committedIn(parts, groupId, places);
     const pending = requireStable ? await pendingOffsets(groupId) : [];
     const unstable = new Set(pending.map(({ topic, partition }) => topicPartition(topic, partition)));
     const answerOf = (name: TopicPartition, partitionIndex: number) => {

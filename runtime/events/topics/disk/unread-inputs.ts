@@ -7,15 +7,14 @@
 import { unsettledIn } from '../../../../core/events/groups/merge-position.ts';
 import type { Remark } from '../../../../core/events/notices/remarks.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { readCheckpoints } from '../../shared/checkpoints.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { NoticeBoard } from '../../shared/notice-board.ts';
 import type { Seams } from '../../shared/seams.ts';
-import { jsonIn } from '../../shared/znodes.ts';
 import { segmentSettingsOf } from '../../storage/partition/segment-settings.ts';
 import { countEvents } from '../event-count.ts';
 import type { TopicLog } from '../topic-log.ts';
 
-const PIPELINES_PATH = '/threadkeeper/pipelines';
 const LOOK_EVERY_MS = 10_000;
 
 /** The stored names of the definitions that merge a topic. Null if this process does not run the pipelines, or is starting them. */
@@ -91,10 +90,8 @@ export class UnreadInputs {
     const { znodes } = this.#options;
     // A reload may add a definition, whose position is then unknown.
     if (known?.length === 0) return null;
-    const names = known ?? (await znodes.children(PIPELINES_PATH));
-    const found = await znodes.readMany(names.map((pipeline) => `${PIPELINES_PATH}/${pipeline}/checkpoint`));
-    return names.flatMap((pipeline, at) => {
-      const own = unsettledIn(name, [jsonIn(found[at]?.data ?? null)], known === null ? 'all' : 'readers', id);
+    return [...(await readCheckpoints(znodes, known))].flatMap(([pipeline, checkpoint]) => {
+      const own = unsettledIn(name, [checkpoint], known === null ? 'all' : 'readers', id);
       return own.map((offsets) => ({ pipeline, offsets }));
     });
   }
