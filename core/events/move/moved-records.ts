@@ -24,6 +24,12 @@ export function deletesAnything({ retentionMs, retentionBytes, keepHandledMs, cl
   return retentionMs !== null || retentionBytes !== null || keepHandledMs != null || cleanup !== 'delete';
 }
 
+/** The age below which no event is removed for its age. Null if none ever is. */
+export function keptForMs({ retentionMs, keepHandledMs }: Deletion): number | null {
+  const keepMs = Math.min(retentionMs ?? Infinity, keepHandledMs ?? Infinity);
+  return keepMs === Infinity ? null : keepMs;
+}
+
 export function isSameRecord(a: RecordAtOffset, b: RecordAtOffset): boolean {
   const { key, value, headers } = a.record;
   if (a.timeMs !== b.timeMs || !isSameBytes(key, b.record.key) || !isSameBytes(value, b.record.value)) return false;

@@ -18,6 +18,7 @@ import { type ComparedSides, Comparison } from './comparison.ts';
 import { moveGrowths } from './move-growths.ts';
 import { moveMerges } from './move-merges.ts';
 import { type CopiedRecords, firstOf, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
+import { moveStart } from './move-start.ts';
 
 /** The size limit per partition and transaction, unless a single record is larger. It fits into one Kafka batch. */
 const SLICE_BYTES = 512 << 10;
@@ -181,6 +182,7 @@ export class TopicCopy {
     const moved = { sourceId: source.id, targetId: target.id, translate };
     const definitions = [...(await moveMerges(znodes, moved))].filter(([name]) => merging.includes(name));
     await moveGrowths(znodes, moved);
+    await moveStart(znodes, this.#options);
     return new Map(definitions.map(([name, offsets]) => [name, offsets.map((offset) => ({ offset, ahead: [] }))]));
   }
 

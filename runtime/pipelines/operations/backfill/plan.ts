@@ -5,9 +5,11 @@ import { type InputFacts, isAddedAfter, refusalOf } from '../../../../core/event
 import type { BackfillOptions, BackfillReport } from '../../../../core/events/backfill/report.ts';
 import { addedInAll } from '../../../../core/events/backfill/step-notes.ts';
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
+import { cutCopyPath, cutMsIn } from '../../../../core/events/move/cut-copies.ts';
 import type { Cutoff } from '../../../../core/hooks/backfill-access.ts';
 import { firstStoredMs } from '../../../../core/hooks/topic-rewind.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
+import { jsonIn } from '../../../events/shared/znodes.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { boundsOf } from '../../streams/feeders/merge-input.ts';
 import { growthsAfter } from '../reprocess/growths.ts';
@@ -95,8 +97,11 @@ async function inputOf({ services, recipe }: LiveDefinition, name: string, signa
     offset === 0
       ? -Infinity
       : ((await oldestMs(topic, { partition, offset }, signal)) ?? nowMs - (cleanup?.retentionMs ?? 0));
+  const cutMs = cutMsIn(jsonIn((await services.znodes.read(cutCopyPath(topicId)))?.data ?? null));
   const removedMs =
-    cleanup?.policy === 'compact' ? -Infinity : Math.max(...(await Promise.all(start.offsets.map(removedBefore))));
+    cleanup?.policy === 'compact'
+      ? -Infinity
+      : Math.max(cutMs, ...(await Promise.all(start.offsets.map(removedBefore))));
   const { growths = [], warnings = [] } = recipe.isMerged ? {} : await growthsAfter(start, services);
   const erased = `topic ${name} is on Kafka, where an erase removes no events. Keys that you have erased come back: erase them again`;
   return {

@@ -12,6 +12,7 @@ import type { StateTable } from '../../../../core/events/operators/state-table.t
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import { STEPS_OPERATOR } from '../../../../core/events/plan/outline.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
@@ -127,7 +128,7 @@ export class Shadow {
 
   async apply(events: readonly MergedEvent[]): Promise<void> {
     const { signal } = this.#options;
-    const all = events.map((one) => this.#deliveryOf(one));
+    const all = events.flatMap((one) => deliveryFor(this.#live.config.storedName, this.#deliveryOf(one)) ?? []);
     for (const { schemaFault, event } of all)
       if (schemaFault !== undefined) this.#onFailed(`event ${event.id}`, { message: schemaFault });
     const deliveries = all.filter(({ schemaFault }) => schemaFault === undefined);

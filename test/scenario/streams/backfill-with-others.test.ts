@@ -1,0 +1,102 @@
+/** A backfill beside the other features, above all those that hide events from it. */
+
+import type { Plugin } from '../../../core/hooks/index.ts';
+import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
+import type { Runtime } from '../../../runtime/app/index.ts';
+import { findFreePorts } from '../../support/free-ports.ts';
+import { start } from '../../support/start-runtime.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { typeCommand } from '../../support/typed-commands.ts';
+import { Site, valuesOf } from './backfill-support.ts';
+import { at, numbers } from './support.ts';
+
+const t = suite('scenario/streams/backfill-with-others', { timeoutMs: 120_000 });
+const site = new Site();
+let broker: Runtime | undefined;
+t.after.each(async () => {
+  await site.close();
+  await broker?.close();
+  broker = undefined;
+});
+t.after(() => site.directory.remove());
+
+const DAY_MS = 86_400_000;
+const defined = (build: (values: Stream<number>) => void) => definePipeline('p', (from) => void build(from(numbers)));
+const sum = (values: Stream<number>, factor: number) => values.scan((total, value) => total + factor * value, 0).keep();
+const totals = (factor: number) => defined((values) => sum(values, factor));
+const merging = (factor: number) =>
+  defined((values) =>
+    sum(
+      values.keyBy(() => 'all'),
+      factor,
+    ),
+  );
+
+async function feed(app: Runtime, ...events: ReturnType<typeof at<number>>[]): Promise<void> {
+  await app.publish(numbers, events);
+  await app.catchUp('p');
+}
+
+async function removeFirstEvent(app: Runtime): Promise<void> {
+  await (await (await app.eventLog()).openTopic('numbers')).partition(0).removeBefore(1);
+}
+
+/** @returns its address */
+async function startBroker(): Promise<string> {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  broker = await start({
+    config: { ensemble: { replicas: 1, clientPort: 0, inMemory: true, kafkaPort } },
+    log: () => {},
+  });
+  return `127.0.0.1:${kafkaPort}`;
+}
+
+t('it is refused while the definition stores a copy of its inputs, and works once nothing needs that', async () => {
+  const observer: Plugin = { name: 'observer', apply: ({ hooks }) => void hooks.generated.tap((events) => events) };
+  await feed(await site.deploy(merging(1), { plugins: [observer] }), at(1, 'a', 1), at(2, 'b', 2));
+  let app = await site.deploy(merging(10), { plugins: [observer] });
+  await assert.rejects(app.backfill('p'), /cannot be backfilled: it reads a copy of its inputs/);
+  assert.equal(await valuesOf(app, 'p'), { all: 3 });
+  app = await site.deploy(merging(10));
+  await app.backfill('p');
+  assert.equal(await valuesOf(app, 'p'), { all: 30 });
+});
+
+for (const [name, build] of Object.entries({ separate: totals, merged: merging })) {
+  t(`with ${name} partitions, it skips an event that was redriven for another pipeline`, async () => {
+    const app = await site.deploy(build(1));
+    const redriven = (pipeline: string, value: number) => ({ ...at(2, 'a', value), redrivefor: `numbers/${pipeline}` });
+    await feed(app, at(1, 'a', 1), redriven('other', 2), redriven('p', 4));
+    assert.equal([(await app.backfill('p')).changed, Object.values(await valuesOf(app, 'p'))], [0, [5]]);
+  });
+}
+
+t('a partition that keepHandledMs has emptied has none of the last days', async () => {
+  const topics = { numbers: { partitions: 1, retentionMs: 7 * DAY_MS, keepHandledMs: 3_600_000 } };
+  const app = await site.deploy(
+    defined((values) => values.keep()),
+    { topics },
+  );
+  await feed(app, at(1, 'a', 1));
+  await removeFirstEvent(app);
+  await assert.rejects(app.backfill('p', { from: { timeMs: Date.now() - DAY_MS } }), /no longer has its first events/);
+});
+
+for (const isCut of [false, true]) {
+  t(`a topic that has moved to Kafka ${isCut ? 'lacks what retention had removed' : 'is still whole'}`, async () => {
+    const brokers = await startBroker();
+    const ensemble = { replicas: 1, clientPort: 0, dataDir: site.dataDir, forceSync: false };
+    const common = { ensemble, topics: { numbers: { partitions: 1 } } };
+    let app = await site.deploy(totals(1), common);
+    for (const value of [1, 2]) await feed(app, at(value, 'a', value));
+    if (isCut) await removeFirstEvent(app);
+    const move = ['events', 'move', '--all', '--to', `kafka://${brokers}`, '--client-port', `${app.clientPorts[0]}`];
+    assert.is((await typeCommand(move)).exitCode, 0);
+    app = await site.deploy(totals(10), { ...common, propagator: { use: 'kafka', options: { brokers } } });
+    if (isCut) await assert.rejects(app.backfill('p'), /the state of step scan has events from before/);
+    else await app.backfill('p');
+    assert.is(await app.stateOf('p', 'a'), isCut ? 3 : 30);
+  });
+}
+
+t.run();
