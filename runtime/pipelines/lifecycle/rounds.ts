@@ -27,6 +27,8 @@ export interface StoredRound {
   readonly pending?: PendingReprocess;
   /** Where its state topic ended once the reprocess had emptied it. */
   readonly emptied?: InputPosition;
+  /** Where the topics ended whose earlier results it has skipped. A backfill begins there too (E771). */
+  readonly skipped?: readonly InputPosition[];
   /** The growths of its topic that it has yet to pass, oldest first. */
   readonly growths?: readonly InputPosition[];
   /** Present until it has counted all that was stored. `after` has the stored names of the pipelines that must finish first. */

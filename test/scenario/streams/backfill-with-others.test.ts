@@ -71,6 +71,19 @@ for (const [name, build] of Object.entries({ separate: totals, merged: merging }
   });
 }
 
+t('after a reprocess with downstream, it skips the earlier results that its definition has skipped', async () => {
+  const feeder = definePipeline('feeder', (from) => from('raw').to('numbers'));
+  const deploy = (factor: number) => site.deploy(totals(factor), { pipelines: [feeder, totals(factor)] });
+  let app = await deploy(1);
+  await app.publish('raw', [at(1, 'a', 1), at(2, 'b', 2)]);
+  await app.catchUp('feeder');
+  await app.reprocess('feeder', { downstream: true });
+  await app.catchUp('feeder');
+  app = await deploy(10);
+  await app.backfill('p');
+  assert.equal(await valuesOf(app, 'p'), { a: 10, b: 20 });
+});
+
 t('a partition that keepHandledMs has emptied has none of the last days', async () => {
   const topics = { numbers: { partitions: 1, retentionMs: 7 * DAY_MS, keepHandledMs: 3_600_000 } };
   const app = await site.deploy(

@@ -6,11 +6,13 @@ import type { BackfillOptions, BackfillReport } from '../../../../core/events/ba
 import { addedInAll } from '../../../../core/events/backfill/step-notes.ts';
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { cutCopyPath, cutMsIn } from '../../../../core/events/move/cut-copies.ts';
+import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
 import type { Cutoff } from '../../../../core/hooks/backfill-access.ts';
 import { firstStoredMs } from '../../../../core/hooks/topic-rewind.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import type { Topic } from '../../base/topics/topic.ts';
+import type { StoredRound } from '../../lifecycle/rounds.ts';
 import { boundsOf } from '../../streams/feeders/merge-input.ts';
 import { growthsAfter } from '../reprocess/growths.ts';
 import type { LiveDefinition } from './live.ts';
@@ -85,23 +87,29 @@ function reportOf(pipeline: string, branch: Branch, inputs: readonly Input[], cu
   };
 }
 
-async function inputOf({ services, recipe }: LiveDefinition, name: string, signal: AbortSignal): Promise<Input> {
+async function inputOf(
+  { services, recipe, config }: LiveDefinition,
+  name: string,
+  signal: AbortSignal,
+): Promise<Input> {
   const topic = services.topics.named(name);
   const bounds = boundsOf(topic);
   const { topicId, ends } = await bounds.extent(signal);
-  const start = { topic: name, topicId, offsets: await Promise.all(ends.map((_, at) => bounds.startOf(at, signal))) };
+  const skipped = skippedIn(services.rounds.stored.get(config.storedName), name, topicId);
+  const startOf = async (at: number) => Math.max(await bounds.startOf(at, signal), skipped.offsets[at] ?? 0);
+  const start = { topic: name, topicId, offsets: await Promise.all(ends.map((_, at) => startOf(at))) };
   const cleanup = await topic.propagator.rewind?.cleanup?.();
   const nowMs = services.seams.clock.now();
   // Only retention by time empties a partition.
   const removedBefore = async (offset: number, partition: number): Promise<number> =>
-    offset === 0
+    offset === (skipped.offsets[partition] ?? 0)
       ? -Infinity
       : ((await oldestMs(topic, { partition, offset }, signal)) ?? nowMs - (cleanup?.retentionMs ?? 0));
   const cutMs = cutMsIn(jsonIn((await services.znodes.read(cutCopyPath(topicId)))?.data ?? null));
   const removedMs =
     cleanup?.policy === 'compact'
       ? -Infinity
-      : Math.max(cutMs, ...(await Promise.all(start.offsets.map(removedBefore))));
+      : Math.max(cutMs, skipped.beforeMs, ...(await Promise.all(start.offsets.map(removedBefore))));
   const { growths = [], warnings = [] } = recipe.isMerged ? {} : await growthsAfter(start, services);
   const erased = `topic ${name} is on Kafka, where an erase removes no events. Keys that you have erased come back: erase them again`;
   return {
@@ -113,6 +121,17 @@ async function inputOf({ services, recipe }: LiveDefinition, name: string, signa
     offsets: ends.reduce((sum, end, partition) => sum + Math.max(0, end - (start.offsets[partition] ?? 0)), 0),
     warnings: [...warnings, ...(topic.propagator.external === undefined ? [] : [erased])],
   };
+}
+
+/**
+ * The earlier results in a topic that a reprocess with `downstream` has written again. They would count twice.
+ * After a move their offsets are unknown, so all that was stored before that reprocess counts as removed.
+ */
+function skippedIn(stored: StoredRound | undefined, topic: string, topicId: string) {
+  const skipped = stored?.skipped?.find((one) => one.topic === topic);
+  if (stored === undefined || skipped === undefined) return { offsets: [], beforeMs: -Infinity };
+  if (skipped.topicId !== topicId) return { offsets: [], beforeMs: timeOfRound(stored.round) };
+  return { offsets: skipped.offsets, beforeMs: -Infinity };
 }
 
 /** When the partition's first record was stored. Retention goes by its timestamp, if another program has set that. Null if it has none. */

@@ -46,9 +46,10 @@ export async function withEnds(stored: StoredRound, { topics, draining }: BaseSe
       const { topicId, ends: offsets } = await accessTo(topic).extent(draining);
       return { topic: topic.name, topicId, offsets };
     });
-  const from = [...pending.from, ...(await Promise.all(ends))];
+  const found = await Promise.all(ends);
+  const from = [...pending.from, ...found];
   const skips = pending.skips.filter((name) => !from.some(({ topic }) => topic === name));
-  return { ...stored, pending: { ...pending, from, skips } };
+  return { ...stored, skipped: [...(stored.skipped ?? []), ...found], pending: { ...pending, from, skips } };
 }
 
 /** Call it after a reset. The deleted records stay on disk until compaction, and an erase can remove them sooner. */
