@@ -18,7 +18,7 @@ export interface Conditions {
 export function conditions(directory: string): Conditions {
   return {
     date: new Date().toISOString().slice(0, 16).replace('T', ' '),
-    command: `npm run bench -- ${process.argv.slice(2).map(quoted).join(' ')}`,
+    command: commandOf(process.argv.slice(2)),
     commit: commitOfCheckout(),
     machine: `${cpus().length} × ${cpus()[0]?.model ?? 'unknown'}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${type()} ${release()}`,
     disk: said('findmnt', ['--noheadings', '--output', 'FSTYPE', '--target', directory]),
@@ -28,6 +28,16 @@ export function conditions(directory: string): Conditions {
   };
 }
 
+/** As a reader would type it: without `--record`, and without the paths of this machine. */
+export function commandOf(args: readonly string[]): string {
+  const words = args.flatMap((argument) => /^(--\w+)=(.*)$/.exec(argument)?.slice(1) ?? argument);
+  const shown = words.flatMap((word, at) => {
+    if (word === '--record' || word === '--dir' || words[at - 1] === '--dir') return [];
+    return words[at - 1] === '--baseline' ? 'DIR' : quoted(word);
+  });
+  return `npm run bench -- ${shown.join(' ')}`;
+}
+
 export function showConditions(taken: Conditions): string {
   return [
     `- \`${taken.command}\` on ${taken.date} UTC at commit ${taken.commit}; load average before: ${taken.loadBefore.toFixed(2)}`,
@@ -35,19 +45,20 @@ export function showConditions(taken: Conditions): string {
   ].join('\n');
 }
 
-/** Finds what `showConditions` has written in a report. The command comes without `--record`. */
+/** Finds what `showConditions` has written in a report. */
 export function readConditions(report: string): Record<'block' | 'command' | 'commit' | 'machine', string> {
-  const found = /^- (`.*`) on .* at commit (\S+);.*\n- (.*)$/m.exec(report);
+  const found = /^- `(.*)` on .* at commit (\S+);.*\n- (.*)$/m.exec(report);
   if (found === null) throw new Error('the report does not state its conditions');
   const [block, command = '', commit = '', machine = ''] = found;
-  return { block, command: command.replace(' --record', ''), commit, machine };
+  return { block, command, commit, machine };
 }
 
 /** Recorded results change no code, so they don't make it dirty. */
 function commitOfCheckout(): string {
   const commit = said('git', ['rev-parse', '--short=8', 'HEAD']);
   if (!/^[0-9a-f]+$/.test(commit)) return 'unknown';
-  const changes = said('git', ['diff', '--name-only', 'HEAD', '--', ':/', ':(top,exclude)test/bench/RESULTS.md']);
+  const pages = ['README.md', 'test/bench/RESULTS.md'].map((path) => `:(top,exclude)${path}`);
+  const changes = said('git', ['diff', '--name-only', 'HEAD', '--', ':/', ...pages]);
   return changes === '' ? commit : `${commit}-dirty`;
 }
 

@@ -84,7 +84,16 @@ export async function liveTablesBench(options: BenchOptions): Promise<void> {
   const rows = Object.entries(ROWS).flatMap(([row, [title = '', target = '']]) =>
     spreadsOf(row)[0] === undefined ? [] : [[title, ...spreadsOf(row).map((one) => showSpread(one)), target]],
   );
-  const method = `examples/analytics imports an access log of ${sizes.import.toLocaleString('en')} hits in a new process. Its country service responds from memory. The same tables without that service catch up on ${sizes.backlog.toLocaleString('en')} stored hits. Processor time covers all threads.`;
+  const has = (...names: string[]): boolean => parts.some(([name]) => names.includes(name));
+  const method = [
+    has('import') &&
+      `examples/analytics imports an access log of ${sizes.import.toLocaleString('en')} hits in a new process. Its country service responds from memory.`,
+    has('together', 'apart', 'dense', 'sites') &&
+      `The tables of examples/analytics, without its country service, catch up on ${sizes.backlog.toLocaleString('en')} stored hits.`,
+    'Processor time covers all threads.',
+  ]
+    .filter(Boolean)
+    .join(' ');
   const head = ['', ...['measured', 'baseline'].slice(0, sides.length), 'aim'];
   const text = ['## Live tables', showConditions(taken), method, markdownTable([head, ...rows])].join('\n\n');
   process.stdout.write(`${text}\n`);

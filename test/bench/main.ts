@@ -10,6 +10,7 @@ import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
 import { hashingBench } from './hashing-bench.ts';
+import { headlineBench } from './headline-bench.ts';
 import { holdBench } from './hold-bench.ts';
 import { hostBench } from './host-bench.ts';
 import { jobCostBench } from './job-cost-bench.ts';
@@ -48,6 +49,7 @@ import { tracingBench } from './tracing-bench.ts';
 import { zookeeperBench } from './zookeeper-bench.ts';
 
 const BENCHES = {
+  headline: headlineBench,
   zookeeper: zookeeperBench,
   client: clientBench,
   start: startBench,

@@ -49,6 +49,10 @@ const TMPFS_MAGIC = 0x01021994;
 
 export const HELP = `npm run bench -- <name> [options]
 
+  headline    every figure of the README, in about a quarter of an hour. It needs a JDK, Maven, redis-server, unshare and ip.
+              It keeps each finished part for this commit and machine, and then measures only the missing ones. --only repeats some:
+              streams, dashboard, handlers, jobs, host, requests, workflow, start, zookeeper or kafka, separated by |.
+              --record also writes the README's table, once all parts are there
   zookeeper   three durable replicas against three Apache ZooKeeper servers (3.9, fetched by Maven): throughput, latency,
               first write, write gap when the leader dies, memory
   client      our client over the bus and over TCP beside npm's node-zookeeper-client, on the same replica: reads and
@@ -90,7 +94,8 @@ export const HELP = `npm run bench -- <name> [options]
   kafka-jobs   the processor time of a short job on Apache Kafka, and on a local disk
   kafka-commits  requests per second of an app whose state and emitted events are on Apache Kafka
   kafka-cost     connections, idle requests, bytes read and ZooKeeper writes of an app's processes on Apache Kafka
-  kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory
+  kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory.
+              --only defaults: only the producer's rate, while we sync each append and Apache Kafka does not
   topics      durable topics of 8 partitions, each with a pipeline: first start, second start, status and metrics, end; files and memory
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
   streams     definePipeline beside Kafka Streams (fetched by Maven; needs a JDK), Nexmark's queries, a trickle of events, and the delay of merge.

@@ -1,7 +1,7 @@
 /** `definePipeline` beside Kafka Streams, the windows of an rc file, Nexmark's queries, and what a single event and `merge` cost. */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { conditions, showConditions } from './conditions.ts';
 import { type BenchOptions, UsageError } from './options.ts';
 import { recordSection, writeSamples } from './record.ts';
@@ -16,9 +16,8 @@ interface Side {
   readonly figures: Figures;
 }
 
-const AIMS = `Aims: 0.5× the time of Kafka Streams for scan, tumbling, rekeyed and early, and 1× for lookup, filter, process and join;
-100 µs with large totals; a peak of 400 MiB; 3 syncs and 100 KB in a trickle; at most 50 ms in a merge.
-Floors, as shares of the bytes that release 0.1.2 writes: scan 1/3, rekeyed and early 1/5, lookup 2/3, process and join 1/2, tumbling and filter 1.`;
+const AIMS = `Aims, as multiples of the time of Kafka Streams: 1× for scan, tumbling, rekeyed, early and filter, 1.3× for process, 1.5× for lookup and 1.7× for join.
+Floors: scan, tumbling, rekeyed and filter write no more bytes than release 0.1.3.`;
 
 type Load = Pick<Task, 'load' | 'tenfold'>;
 
@@ -59,6 +58,7 @@ export async function streamsBench(options: BenchOptions): Promise<void> {
   // A query from an rc file takes turns with the same from `definePipeline`, too.
   for (const query of new Set(loads.map(queryOf))) {
     const tasks = loads.filter((load) => queryOf(load) === query).map(taskOf);
+    process.stderr.write(`${tasks.map(({ load }) => load).join(', ')}: the sides take turns\n`);
     await inTurns(tasks.flatMap((task) => sides.map((side) => measuring(side, task, options.directory))));
     // A later query may fail.
     writeSamples('streams', { taken, sides });
@@ -87,12 +87,17 @@ function sidesOf({ sides, baseline }: BenchOptions): readonly Side[] {
     measure: (task, nextTurn) => measureCheckout(resolve(checkout), task, nextTurn),
     figures: {},
   });
-  const baselines = (baseline?.split(',') ?? []).map((checkout) => own(basename(checkout), checkout));
+  const baselines = (baseline?.split(',') ?? []).map((checkout) => own(versionOf(checkout), checkout));
   return [
     ...(sides === 'both' ? baselines.map(onlyBytes) : baselines),
     ...(sides === 'theirs' ? [] : [own('ours', join(import.meta.dirname, '../../..'))]),
     ...(sides === 'ours' ? [] : [{ name: 'Kafka Streams', measure: measureKafkaStreams, figures: {} }]),
   ];
+}
+
+/** It heads a column, and the name of a folder must not reach RESULTS.md. */
+function versionOf(checkout: string): string {
+  return JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).version;
 }
 
 /** Beside Kafka Streams, a baseline is there for the floors. Those are counts, so one cold round is enough. */

@@ -1,4 +1,7 @@
-/** Each row of the README's table is a row of the section of RESULTS.md that it links to, and that section has at least three runs. */
+/**
+ * Each row of the README's table is a row of the section of RESULTS.md that it links to, and that section has at least three runs.
+ * The better figure is bold, and all rows are from the one run of `headline` that the README names.
+ */
 
 import { readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -38,26 +41,63 @@ function mediansOf(heads: readonly string[], row: readonly string[]): { head: st
 }
 
 const results = sectionsOf('test/bench/RESULTS.md');
-const [, , ...claims] = rowsOf(sectionsOf('README.md').get('performance') ?? '');
+const performance = sectionsOf('README.md').get('performance') ?? '';
+const [, , ...claims] = rowsOf(performance);
+
+/** The record in RESULTS.md that has the figures of a row of the README. */
+function recordOf([work = '', ...cells]: readonly string[]): string {
+  const [ours, compared = ''] = cells.map((cell) => cell.replace(/[*,]/g, ''));
+  const [rival = '', theirs] = compared.split(': ');
+  const section = results.get(/RESULTS\.md#([\w-]+)/.exec(work)?.[1] ?? '') ?? '';
+  const record = section.match(/<!-- begin .*?<!-- end /gs)?.find((text) => {
+    const [heads = [], ...rows] = rowsOf(text);
+    return rows.some((row) => {
+      const [first, ...others] = mediansOf(heads, row);
+      const hasRival = others.some(({ head, median }) => head.startsWith(rival) && median === theirs);
+      return first?.median === ours && (compared === '' || hasRival);
+    });
+  });
+  assert.ok(record, `no row has ${ours} for us and "${compared}"`);
+  return record ?? '';
+}
 
 t('the README has figures', () => assert.ok(claims.length > 0));
 
-for (const [work = '', ...cells] of claims) {
-  t(`RESULTS.md has the figures for ${work.replace(/\]\(.*\)|\[/g, '')}`, () => {
-    const [ours, compared = ''] = cells.map((cell) => cell.replace(/[*,]/g, ''));
-    const [rival = '', theirs] = compared.split(': ');
-    const section = results.get(/RESULTS\.md#([\w-]+)/.exec(work)?.[1] ?? '') ?? '';
-    const measured = section.match(/<!-- begin .*?<!-- end /gs) ?? [];
-    const report = measured.find((text) => {
-      const [heads = [], ...rows] = rowsOf(text);
-      return rows.some((row) => {
-        const [first, ...others] = mediansOf(heads, row);
-        return first?.median === ours && others.some(({ head, median }) => head.startsWith(rival) && median === theirs);
-      });
-    });
-    assert.ok(report, `no row has ${ours} for us and ${theirs} for ${rival}`);
-    assert.ok(Number(/--repeats (\d+)/.exec(report ?? '')?.[1]) >= 3, 'the command has fewer than three runs');
+for (const claim of claims) {
+  const [work = ''] = claim;
+  t(`RESULTS.md has the figures for ${work.replace(/\]\(.*?\)|\[/g, '')}`, () => {
+    assert.ok(Number(/--repeats (\d+)/.exec(recordOf(claim))?.[1]) >= 3, 'the command has fewer than three runs');
   });
 }
+
+t('the better figure of each row is bold, and no other', () => {
+  for (const [work = '', ...cells] of claims) {
+    const [ours = 0, theirs = ours] = cells
+      .flatMap((cell) => cell.replaceAll(',', '').match(/[\d.]+/) ?? [])
+      .map(Number);
+    const lead = work.includes('per second') ? ours - theirs : theirs - ours;
+    assert.equal(
+      cells.map((cell) => cell.includes('**')),
+      [lead > 0, lead < 0],
+      work,
+    );
+  }
+});
+
+t('if the README names a run of headline, all its rows are from that command, commit and machine', () => {
+  if (!performance.includes('`npm run bench -- headline`')) return;
+  const [, commit, processor] = /measured commit ([0-9a-f]{8,}) on (.*?) with Node\.js/.exec(performance) ?? [];
+  const origins = claims.map((claim) => /, as a part of `headline`\n\n(.*)/.exec(recordOf(claim))?.[1]);
+  const [origin, ...others] = new Set(origins);
+  assert.equal(others, [], 'the rows are from several runs: run `npm run bench -- headline --record`');
+  assert.match(origin ?? '', `Commit ${commit}, on ${processor},`);
+});
+
+t('each record in RESULTS.md names its command, commit and machine, and no path of that machine', () => {
+  const records = [...results.values()].flatMap((section) => section.match(/<!-- begin .*?<!-- end /gs) ?? []);
+  assert.ok(records.length > 0);
+  for (const record of records)
+    assert.match(record, /-->\n`npm run bench -- [^/]*?`.*\n\nCommit [0-9a-f]{8,}, on \d+ × /);
+});
 
 t.run();

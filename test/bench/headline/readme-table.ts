@@ -1,0 +1,51 @@
+/** Makes the README's table from the reports of the parts. */
+
+import { CLAIMS, type Claim, PARTS, type Part, type PartName } from './parts.ts';
+
+const RESULTS = 'test/bench/RESULTS.md';
+
+export function readmeTable(reportOf: (part: PartName) => string, commit: string, machine: string): string {
+  const [processor] = machine.split(',');
+  const node = /Node\.js v(\d+)/.exec(machine)?.[1];
+  return [
+    `\`npm run bench -- headline\` measured commit ${commit} on ${processor} with Node.js ${node}. The figures are medians of three alternating runs, and the better one is bold. All sides sync to disk, except Apache Kafka. [RESULTS.md](${RESULTS}) has the methods.`,
+    '',
+    '| work | Threadkeeper | compared with |',
+    '|---|--:|---|',
+    ...CLAIMS.map((claim) => readmeRow(claim, reportOf(claim.part))),
+  ].join('\n');
+}
+
+/** @throws if the report lacks a side's figure */
+export function readmeRow({ work, part, row, better }: Claim, report: string): string {
+  const { anchor, ours, rival }: Part = PARTS[part];
+  const link = work.replace(']', `](${RESULTS}#${anchor})`);
+  const us = medianIn(report, row, ours);
+  if (rival === undefined) return `| ${link} | ${withCommas(us)} | |`;
+  const them = medianIn(report, row, rival);
+  const lead = (Number(us) - Number(them)) * (better === 'higher' ? 1 : -1);
+  const cell = (median: string, margin: number) => (margin > 0 ? `**${withCommas(median)}**` : withCommas(median));
+  return `| ${link} | ${cell(us, lead)} | ${rival}: ${cell(them, -lead)} |`;
+}
+
+/** As it is printed, from the first table that has this row. */
+function medianIn(report: string, row: string, side: string): string {
+  const tables = report.split('\n\n').map((block) => block.split('\n').map(cellsOf));
+  const table = tables.find((rows) => rows.some(([title]) => title === row)) ?? [];
+  const column = table[0]?.findIndex((head) => head.startsWith(side)) ?? -1;
+  const cell = table.find(([title]) => title === row)?.[column] ?? '';
+  const [median] = /^[\d.]+/.exec(cell) ?? [];
+  if (median === undefined) throw new Error(`the report has no figure for "${side}" in the row "${row}"`);
+  return median;
+}
+
+function cellsOf(line: string): string[] {
+  return line
+    .split('|')
+    .slice(1, -1)
+    .map((cell) => cell.trim());
+}
+
+function withCommas(median: string): string {
+  return Number(median) < 1000 ? median : Number(median).toLocaleString('en');
+}
