@@ -36,14 +36,16 @@ export async function appStartTable(options: BenchOptions, pipelines: number): P
     const results = sidesFor(options, folder, pipelines).map((side) => ({ side, samples: [] as Sample[] }));
     for (const { side } of results) await (await side.start()).stop();
     for (let left = pipelines === 1 ? options.repeats : 1; left > 0; left -= 1) {
-      for (const { side, samples } of results) samples.push(await measure(side, left === 1 ? options.seconds : 0));
+      const idleSeconds = left === 1 && options.withLife ? options.seconds : 0;
+      for (const { side, samples } of results) samples.push(await measure(side, idleSeconds));
     }
+    const rows = Object.entries(ROWS).filter(([figure]) => figure in (results[0]?.samples.at(-1) ?? {}));
     return markdownTable([
       [
         pipelines === 1 ? 'a restart with one pipeline' : `with ${pipelines} pipelines`,
         ...results.map(({ side }) => side.name),
       ],
-      ...Object.entries(ROWS).map(([figure, title]) => [
+      ...rows.map(([figure, title]) => [
         title,
         ...results.map(({ samples }) => showSpread(spreadOf(samples.flatMap((sample) => sample[figure] ?? [])))),
       ]),

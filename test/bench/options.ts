@@ -140,7 +140,7 @@ export const HELP = `npm run bench -- <name> [options]
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
   --sizes N,N          host: the jobs in the backlog (20000,200000; --quick: 2000). Below 20000, its other loads shrink too
   --thread WHICH       host: our app on the main thread, with ownThread, or both: main, own or both (both)
-  --no-life            without the leader's death and the memory of many znodes
+  --no-life            zookeeper: without the leader's death and the memory of many znodes. start: without the idle app
   --record             write the tables into test/bench/RESULTS.md as well, without their floors and aims
   --dir DIR            where data directories go (/var/tmp); must be a disk
   --znodes N           among which local-reads chooses at random (100000)

@@ -30,7 +30,7 @@ export const PARTS = {
   },
   jobs: { args: ['jobs', '--only', 'flowing|awaited'], anchor: 'jobs', ours: 'ours', rival: 'BullMQ' },
   host: {
-    args: ['host', '--only', 'drain|empty'],
+    args: ['host', '--only', 'drain|empty', '--thread', 'main'],
     size: ['--sizes', '20000'],
     anchor: 'the-host',
     ours: 'ours',
@@ -38,7 +38,7 @@ export const PARTS = {
   },
   requests: {
     args: ['keys', '--only', '10,000 keys, per second'],
-    size: ['--seconds', '3', '--warmup', '5'],
+    size: ['--seconds', '2', '--warmup', '5'],
     anchor: 'requests-beside-restate',
     ours: 'ours',
     rival: 'Restate',
@@ -51,22 +51,23 @@ export const PARTS = {
     rival: 'Restate',
   },
   start: {
-    args: ['start', '--only', 'one'],
-    size: ['--seconds', '1'],
+    args: ['start', '--only', 'one', '--no-life'],
     anchor: 'start',
     ours: '`defineApp`',
     rival: 'Restate',
   },
   zookeeper: {
     args: ['zookeeper', '--only', 'setData 100 × 10', '--no-life'],
-    size: ['--seconds', '2'],
+    // The warm-up lasts `--seconds` longer, and the row has three seconds of its own. So a JVM gets its 20.
+    size: ['--seconds', '2', '--warmup', '15'],
     anchor: 'znodes-beside-apache-zookeeper',
     ours: 'Threadkeeper',
     rival: 'Apache ZooKeeper',
   },
   kafka: {
     args: ['kafka', '--only', 'defaults'],
-    size: ['--seconds', '3'],
+    // The producer first writes for `--seconds` without counting. So a JVM gets its 20.
+    size: ['--seconds', '4', '--warmup', '16'],
     anchor: 'kafkas-port-beside-apache-kafka',
     ours: 'Threadkeeper',
     rival: 'Apache Kafka',

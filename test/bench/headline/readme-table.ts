@@ -34,8 +34,8 @@ function medianIn(report: string, row: string, side: string): string {
   const table = tables.find((rows) => rows.some(([title]) => title === row)) ?? [];
   const column = table[0]?.findIndex((head) => head.startsWith(side)) ?? -1;
   const cell = table.find(([title]) => title === row)?.[column] ?? '';
-  const [median] = /^[\d.]+/.exec(cell) ?? [];
-  if (median === undefined) throw new Error(`the report has no figure for "${side}" in the row "${row}"`);
+  const [median = '0'] = /^[\d.]+/.exec(cell) ?? [];
+  if (Number(median) === 0) throw new Error(`the report has no figure for "${side}" in the row "${row}"`);
   return median;
 }
 
