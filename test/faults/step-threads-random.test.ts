@@ -6,21 +6,14 @@ import { join } from 'node:path';
 import { describe, differencesIn } from '../release/oracle/comparison.ts';
 import type { Intended } from '../release/oracle/intended.ts';
 import type { Observation } from '../release/oracle/observations.ts';
-import { MOVES, planOf } from '../release/oracle/plan.ts';
+import { planOf } from '../release/oracle/plan.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const test = suite('random definitions on threads');
 const PLAYER = join(import.meta.dirname, '../kills/threads-player.js');
-const INTENDED: readonly Intended[] = [
-  [() => true, ['emitid'], 'it names a commit, which depends on the batches'],
-  [
-    (_, { kind, move }) => kind === 'count' && move === MOVES[0] + 1,
-    'all',
-    'a killed process may have settled fewer expired events',
-  ],
-];
+const INTENDED: readonly Intended[] = [[() => true, ['emitid'], 'it names a commit, which depends on the batches']];
 
 function play(seed: number, threads: number): { seen: Observation[]; ends: number } {
   const folder = makeTemporaryDirectory('random-threads');

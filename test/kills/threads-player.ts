@@ -16,7 +16,8 @@ import type { Shared } from './threaded-definitions.ts';
 const [seed = 0, threads = 0, half] = process.argv.slice(2, 5).map(Number);
 const folder = process.argv[5] ?? '';
 const drawn = planOf(seed);
-const plan = { ...drawn, definitions: drawn.definitions.map(withOneOrder) };
+// Each run has its own first half, so all leave out what depends on the moment of a kill.
+const plan = { ...drawn, changesBuild: false, isKilled: true, definitions: drawn.definitions.map(withOneOrder) };
 const cells = () => new Int32Array(new SharedArrayBuffer(4 * plan.definitions.length));
 const shared: Shared = { seed, threads, broken: cells(), fuses: cells(), ends: cells() };
 const dice = new Prng(seed + threads);
