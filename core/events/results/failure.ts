@@ -201,8 +201,14 @@ function stackOf(error: Error): string {
   for (const known of found) {
     for (const next of causesOf(known)) if (found.size < ERRORS_MAX) found.add(next);
   }
-  // A wrapper may have taken the stack of its cause.
-  return [...new Set(Array.from(found, textOf))].join('\nCaused by: ');
+  const shown = [...found].filter((one) => !(hasStackOfCause(one) && found.has(one.cause)));
+  // Errors that are each other's causes would all be left out.
+  return [...new Set((shown.length === 0 ? [error] : shown).map(textOf))].join('\nCaused by: ');
+}
+
+/** A wrapper may have taken the stack of its cause. Then only the cause is shown, because it has the right name. */
+function hasStackOfCause(error: unknown): error is Error {
+  return isError(error) && isError(error.cause) && Boolean(error.stack) && error.stack === error.cause.stack;
 }
 
 /** Adds the causes in a failure's stack that the text does not name yet. "fetch failed" alone does not say what to repair. */
@@ -233,7 +239,8 @@ function ownStack(error: Error): string {
   if (typeof stack !== 'string' || stack === '') return `${name}: ${messageOf(error)}`;
   const lacksMessage = /^AggregateError( \[\w+\])?(: )?(\n|$)/.test(stack);
   if (lacksMessage) return stack.replace(/^.*/, () => headlineOf(error));
-  return stack.startsWith(name) ? stack : stack.replace(/^[\w$]*/, () => name);
+  // A plain error with another name in its stack has taken that stack from the error that it reports.
+  return name === 'Error' || stack.startsWith(name) ? stack : stack.replace(/^[\w$]*/, () => name);
 }
 
 const delay = (otherwise: number) => number({ min: 0, max: 2 ** 31 - 1, whole: true, otherwise });
