@@ -72,9 +72,9 @@ export function fillIn(
   others: readonly unknown[] = [],
 ): { readonly value: unknown; readonly missing: readonly Path[] } {
   const find = (path: Path): unknown => {
-    const checksum = at(checksums, [textOf(path)]);
-    if (checksum === undefined) return at(running, path);
-    const candidates = [running, ...others].map((known) => at(known, path));
+    const checksum = valueAt(checksums, [textOf(path)]);
+    if (checksum === undefined) return valueAt(running, path);
+    const candidates = [running, ...others].map((known) => valueAt(known, path));
     return candidates.find((text) => typeof text === 'string' && checksumOf(text) === checksum);
   };
   const found = new Map<string, unknown>();
@@ -88,8 +88,8 @@ export function fillIn(
 
 /** JSON cannot express such an item, so it is hidden too. Jobs and workflows have one for a function that you leave out. */
 function isUndefinedItem(value: unknown, path: Path): boolean {
-  const list = at(value, path.slice(0, -1));
-  return Array.isArray(list) && Number(path.at(-1)) < list.length && at(value, path) === undefined;
+  const list = valueAt(value, path.slice(0, -1));
+  return Array.isArray(list) && Number(path.at(-1)) < list.length && valueAt(value, path) === undefined;
 }
 
 export function textOf(path: Path): string {
@@ -135,7 +135,7 @@ function replaced(value: unknown, path: Path, found: ReadonlyMap<string, unknown
   return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, inner(item, name)]));
 }
 
-function at(value: unknown, path: Path): unknown {
+export function valueAt(value: unknown, path: Path): unknown {
   let found = value;
   for (const name of path) {
     if (typeof found !== 'object' || found === null || !Object.hasOwn(found, name)) return undefined;

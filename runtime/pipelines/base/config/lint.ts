@@ -10,7 +10,8 @@
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { flowWarnings, portWarnings } from '../../../../core/events/plan/config-warnings.ts';
 import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
-import { keyOf, redact } from '../../../../core/events/plan/redaction.ts';
+import { keyOf, redact, valueAt } from '../../../../core/events/plan/redaction.ts';
+import { type Path, secretKindOf } from '../../../../core/events/plan/secrets.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -52,6 +53,7 @@ interface LintOptions {
 const NAMELESS = /^(pipelines\[\d+\])(?:\.name|\.topic)?$/;
 
 const LEFT_OUT = `may be a secret, or is not JSON: the history of applied configurations leaves it out; write a secret as \${NAME}`;
+const URL_LEFT_OUT = `this URL works, but config history does not store it, because a URL may hold a token. So that a rollback can always restore it, write it as \${NAME}, and set that environment variable`;
 
 /** Rejects only for bugs of our own. */
 export async function lintPipelines(options: LintOptions): Promise<readonly Finding[]> {
@@ -145,8 +147,14 @@ function warningsOf(
     ...[...flowWarnings(pipelines, topics), ...portWarnings(pipelines, allPorts(ensemble))].map(
       ({ code, key, message }) => warn(code, key, message),
     ),
-    ...secrets.map((path) => warn('left-out', keyOf(path), LEFT_OUT)),
+    ...secrets.map((path) => warn('left-out', keyOf(path), isUrlAt(steps, path) ? URL_LEFT_OUT : LEFT_OUT)),
   ];
+}
+
+/** False for a URL with a password, which is a secret for sure. */
+function isUrlAt(steps: unknown, path: Path): boolean {
+  const value = valueAt(steps, path);
+  return typeof value === 'string' && secretKindOf(path, value) === 'url';
 }
 
 /** The options as the file has them. The other settings have been completed with defaults, and hold no secrets. */

@@ -160,6 +160,18 @@ t('warnings name their place, and secrets are reported without being shown', asy
   );
 });
 
+t('a URL that is left out is called a URL that works, and a password is called a secret', async () => {
+  const warningFor = async (url: string) => {
+    const findings = await told({
+      pipelines: [{ name: 'p', topic: 't', handler: { use: 'webhook', options: { url } } }],
+    });
+    assert.not.match(findings.join('\n'), /hunter2/);
+    return findings.find((text) => text.includes('left-out')) ?? '';
+  };
+  assert.match(await warningFor('https://x.y/hunter2'), /this URL works, but config history does not store it/);
+  assert.match(await warningFor('https://me:hunter2@x.y/'), /may be a secret/);
+});
+
 function sendingTo(topic: string, gets: 'all' | 'discarded') {
   const use = defineOperator({
     name: 'send',
