@@ -26,12 +26,14 @@ export interface FormatHost {
   readonly hasWorkersData: boolean;
   /** The data directory that this process owns, if any. */
   readonly dataDir: string | null;
+  /** False for data that only this run has used: it has no earlier release to go back to. */
+  readonly isNews: boolean;
 }
 
 /** Idempotent. @throws RangeError with the code `WORKER_TOO_OLD` if a process could not read that format */
 export async function raiseFormat(request: FormatRequest, host: FormatHost): Promise<void> {
   const { format, feature } = request;
-  const { znodes, log } = host;
+  const { znodes, log, isNews } = host;
   if (format > READABLE_FORMAT) throw tooOld('the worker', request.feature);
   while (formatAmong(await znodes.children(CATALOG_PATH)) < format) {
     await refuseOlderProcesses(request, znodes);
@@ -42,7 +44,8 @@ export async function raiseFormat(request: FormatRequest, host: FormatHost): Pro
     const path = `${CATALOG_PATH}/@format-${format}-needs-a-newer-threadkeeper`;
     const ofCatalog: ZnodeOp = { type: 'create', path, data: jsonBytes({ format }) };
     if ((await znodes.commit([...ofEventLog, ofCatalog])) === 'conflict') continue;
-    return log.info(`${feature} has raised the data format to ${format}, which older releases cannot open`);
+    if (isNews) log.info(`${feature} has raised the data format to ${format}, which older releases cannot open`);
+    return;
   }
 }
 

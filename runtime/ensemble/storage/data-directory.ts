@@ -39,6 +39,8 @@ interface DataDirectoryOptions extends DataDirectorySpec {
 }
 
 export interface DataDirectory {
+  /** No replica had stored anything there before. */
+  readonly isNew: boolean;
   placeOf(peer: PeerId): ReplicaDirectories;
   /** Unlocks the directory. Close the storage of all replicas first. */
   release(): void;
@@ -78,8 +80,10 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
   const release = (): void => {
     for (const lock of locks) lock.release();
   };
+  let isNew: boolean;
   try {
     for (const root of roots) locks.push(prepare(root, { onLost, onDeleted, now: wallMs }));
+    isNew = replicasIn(place.path).length === 0 && !fs.existsSync(`${place.path}/${VERSION_DIRECTORY}`);
     // Check again: before the lock, another process could change the files.
     for (const peer of replicas) checkReplica(placeOf(peer), peer);
     if (!('single' in place.layout)) prepareEnsembleChange(ensembleChangeOf(place));
@@ -90,7 +94,7 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
   }
   const guardedRoots = onDeleted === undefined ? [] : roots;
   locks.push({ release: guardRoots(guardedRoots) });
-  return { placeOf: (peer) => ({ ...placeOf(peer), guardedRoots }), release };
+  return { isNew, placeOf: (peer) => ({ ...placeOf(peer), guardedRoots }), release };
 }
 
 function partsOf({ path, logPath = path, layout }: DataDirectorySpec) {

@@ -197,6 +197,7 @@ export class PipelinesPart implements Part {
       wantsPipelines: role.runsPipelines,
       others: processes.membership && othersOf(processes.membership, this.#uses.processes),
       isApp: adjust !== undefined,
+      hasNewData: ensemble.here?.hasNewData ?? false,
       heldFor: () => this.running?.lock.heldFor ?? null,
       eventLog: eventLog.opener,
       hasMembers: (group, topic) =>

@@ -26,6 +26,8 @@ import { noteRestore, readRestore, whatIsUndone } from './last-restore.ts';
 export const EVENTS_FOLDER = 'events';
 
 export interface DataDirectories {
+  /** No replica had stored anything in them before. */
+  readonly areNew: boolean;
   /** Aborted, with the cause, once the only data directory is found deleted. */
   readonly deleted: AbortSignal;
   placeOf(id: PeerId): ReplicaDirectories;
@@ -69,6 +71,7 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
     throw withAdvice(error);
   }
   return {
+    areNew: [...opened.values()].every(({ isNew }) => isNew),
     deleted: deleted.signal,
     placeOf(id) {
       const directory = opened.get(id);

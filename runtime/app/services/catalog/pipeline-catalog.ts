@@ -85,6 +85,8 @@ interface CatalogOptions extends Omit<StoredTopicsOptions, 'kafkaFor' | 'seams'>
   /** Null unless this process shares its pipelines with others. */
   readonly others: OtherProcesses | null;
   readonly isApp: boolean;
+  /** Whether this process has begun without stored data. */
+  readonly hasNewData: boolean;
   /** Why a move has stopped the pipelines; null if none has. */
   readonly heldFor: () => string | null;
   readonly log: Log;
@@ -116,6 +118,8 @@ export class PipelineCatalog implements CatalogAccess {
   readonly #closing = sharedAbort();
   readonly #waiting: WaitingWork;
   #dropping: Promise<null> | null = null;
+  /** Whether an older process has kept the data format down. */
+  #hasMetOlder = false;
   #config: Config;
   /** Null unless a topic was renamed. */
   #renamed: RenamedTopics | null = null;
@@ -237,10 +241,16 @@ export class PipelineCatalog implements CatalogAccess {
 
   async raiseFormat(request: FormatRequest, { hasWorkersData } = { hasWorkersData: false }): Promise<void> {
     const { raiseFormat } = await import('../../../compat/app/raise-format.ts');
-    const { seams, eventLog, config } = this.#options;
+    const { seams, eventLog, config, hasNewData } = this.#options;
     const znodes = new EventZnodes(this.#options.znodes, seams, this.#closing.signal);
     const dataDir = eventLog === null || config.ensemble.inMemory ? null : config.ensemble.dataDir;
-    await raiseFormat(request, { znodes, log: seams.log, hasWorkersData, dataDir });
+    const isNews = !hasNewData || this.#hasMetOlder;
+    try {
+      await raiseFormat(request, { znodes, log: seams.log, hasWorkersData, dataDir, isNews });
+    } catch (error) {
+      this.#hasMetOlder ||= hasCode(error, 'WORKER_TOO_OLD');
+      throw error;
+    }
   }
 
   /** @param onConverted  a pipeline that has waited for its conversion runs now */

@@ -152,6 +152,11 @@ export class Ensemble {
     return this.#directories?.deleted;
   }
 
+  /** @internal Whether it has started without data on disk. */
+  get hasNewData(): boolean {
+    return this.#directories?.areNew ?? true;
+  }
+
   get config(): EnsembleConfig {
     return this.#options.config;
   }
