@@ -138,9 +138,10 @@ function declareDirectories(program: Command, run: RunCommand): void {
 }
 
 function declareChecks(program: Command, run: RunCommand): void {
-  askingCommand(program, 'status', 'show whether a running threadkeeper is healthy, and what it is doing').action(
-    run(async () => (await import('./status.ts')).printStatus),
-  );
+  askingCommand(program, 'status', 'show whether a running threadkeeper is healthy, and what it is doing')
+    .argument('[NAME]', 'a pipeline, job or workflow whose details to show')
+    .option('--all', 'show all tables, as in a pipe (default in a terminal: a summary)', false)
+    .action(run(async () => (await import('./status-command.ts')).printStatus));
 
   program
     .command('doctor')
@@ -175,11 +176,11 @@ function declareDebug(program: Command, run: RunCommand): void {
   const debug = program.command('debug').description('inject faults into a running threadkeeper');
   withProcessOptions(debug.command('kill').description("kill a replica's thread; a new one replaces it"))
     .argument('<REPLICA>', "a replica's number, or leader", readReplica)
-    .action(run(async () => (await import('./status.ts')).killReplica));
+    .action(run(async () => (await import('./status-command.ts')).killReplica));
   withProcessOptions(debug.command('freeze').description("block a replica's thread"))
     .argument('<REPLICA>', "a replica's number, or leader", readReplica)
     .argument('<MS>', 'how long, in milliseconds', wholeNumber({ min: 1, max: 3_600_000 }))
-    .action(run(async () => (await import('./status.ts')).freezeReplica));
+    .action(run(async () => (await import('./status-command.ts')).freezeReplica));
 }
 
 /** Leaves out the default of flags, which is always off. */

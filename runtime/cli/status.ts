@@ -1,6 +1,6 @@
-/** `threadkeeper status` and `threadkeeper debug`: print the state of a running process, or inject faults into it. */
+/** The full text of `threadkeeper status`. Scripts read it, so its lines stay as they are. status-summary.ts shortens it for a terminal. */
 
-import { BLOCKED_MS, blockedMainThread, type Finding, problemText } from '../../core/kit/findings/finding.ts';
+import { type Finding, problemText } from '../../core/kit/findings/finding.ts';
 import { type Notice, noticeText } from '../../core/kit/findings/notice.ts';
 import { epochOf, toZxid, type Zxid } from '../../core/kit/zxid.ts';
 import type { RuntimeStatus } from '../app/assembly/runtime.ts';
@@ -17,37 +17,10 @@ import {
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
 import { combineStreams, type Stream } from '../app/services/health/stream-flows.ts';
 import { currentStatus, foldKeepers, UNKNOWN_WORK } from '../compat/app/status.ts';
-import { settlesWithin } from '../kit/race-abort.ts';
-import type { MemoryStatus, PipelineStatus } from '../pipelines/base/pipeline-status.ts';
-import { type AskFlags, ask, asking, printAnswer } from './base/asking.ts';
-import { ExitCode } from './base/exit-code.ts';
+import type { MemoryStatus, PipelineStatus, TopicStatus } from '../pipelines/base/pipeline-status.ts';
 import { formatTable } from './base/printing.ts';
 import { mebibytes } from './base/progress.ts';
 import { formatStream } from './status-streams.ts';
-
-type Replica = number | 'leader';
-type DebugFlags = Pick<AskFlags, 'clientPort'>;
-
-export async function printStatus({ clientPort, json }: AskFlags): Promise<number> {
-  return await asking(clientPort, async (client) => {
-    const response = ask(client, 'status');
-    // The system accepts a connection also for a process that is blocked.
-    if (!(await settlesWithin(response, BLOCKED_MS))) throw new Error(formatFinding(blockedMainThread(BLOCKED_MS)));
-    const status = await response;
-    console.log(json ? JSON.stringify(status, null, 2) : formatStatus(status));
-    return ExitCode.ok;
-  });
-}
-
-export async function killReplica(replica: Replica, { clientPort }: DebugFlags): Promise<number> {
-  const request = { name: 'kill', params: { replica } } as const;
-  return await printAnswer({ clientPort, json: false }, request, (killed) => `killed replica ${killed}`);
-}
-
-export async function freezeReplica(replica: Replica, ms: number, { clientPort }: DebugFlags): Promise<number> {
-  const request = { name: 'freeze', params: { replica, ms } } as const;
-  return await printAnswer({ clientPort, json: false }, request, () => `replica ${replica} was frozen for ${ms} ms`);
-}
 
 const PORT_COLUMNS = [
   { key: 'kafkaPort', head: 'kafka' },
@@ -55,17 +28,16 @@ const PORT_COLUMNS = [
   { key: 'metricsPort', head: 'metrics' },
 ] as const;
 
+export type CurrentStatus = ReturnType<typeof currentStatus>;
+
 export function formatStatus(sent: RuntimeStatus): string {
   const status = currentStatus(sent);
-  const { connection, pipelines, processes, plugins, findings } = status;
-  const flows = processes.length === 0 ? pipelines.pipelines.map(alone) : inAll(processes);
+  const { connection, pipelines, processes, plugins } = status;
   const parts = [
     ...(processes.length === 0 ? [] : formatProcesses(processes)),
-    ...formatFlows(foldKeepers(flows, findings)),
+    ...formatFlows(flowsOf(status)),
     ...formatMemory(pipelines.memory),
-    ...pipelines.topics.flatMap(({ name, dropped }) =>
-      dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
-    ),
+    ...formatDuplicates(pipelines.topics),
     '',
     connection === undefined ? formatReplicas(status) : describeConnection(connection),
     ...formatBackup(status),
@@ -79,14 +51,29 @@ export function formatStatus(sent: RuntimeStatus): string {
           ),
         ]),
   ];
-  const problems = new Set(findings.map(problemText));
+  return [...formatHealth(status), ...withoutFindings(parts, status)].join('\n');
+}
+
+/** The verdict, the findings and the notices. */
+export function formatHealth({ findings, notices }: CurrentStatus): readonly string[] {
   const listed = findings.length === 0 ? [] : ['', 'findings:', ...findings.map(formatFinding)];
-  return [
-    formatVerdict(findings),
-    ...listed,
-    ...formatNotices(status.notices),
-    ...parts.filter((line) => !problems.has(line)),
-  ].join('\n');
+  return [formatVerdict(findings), ...listed, ...formatNotices(notices)];
+}
+
+/** Leaves out the lines that a finding has already said. */
+export function withoutFindings(lines: readonly string[], { findings }: CurrentStatus): readonly string[] {
+  const problems = new Set(findings.map(problemText));
+  return lines.filter((line) => !problems.has(line));
+}
+
+export function flowsOf({ pipelines, processes, findings }: CurrentStatus): readonly Flow[] {
+  return foldKeepers(processes.length === 0 ? pipelines.pipelines.map(alone) : inAll(processes), findings);
+}
+
+export function formatDuplicates(topics: readonly TopicStatus[]): readonly string[] {
+  return topics.flatMap(({ name, dropped }) =>
+    dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
+  );
 }
 
 /** In the words of the web page. */
@@ -96,7 +83,7 @@ function formatVerdict(findings: readonly Finding[]): string {
   return `${verdict} (${findings.length} ${findings.length === 1 ? 'finding' : 'findings'})`;
 }
 
-function formatFinding(found: Finding): string {
+export function formatFinding(found: Finding): string {
   return `${problemText(found)}\n  [${found.level}: ${found.code}] ${found.advice}`;
 }
 
@@ -105,7 +92,7 @@ function formatNotices(notices: readonly Notice[] = []): readonly string[] {
   return lines.length === 0 ? [] : ['', 'notices (these may be meant):', ...lines];
 }
 
-function formatReplicas({ replicas, version }: ReturnType<typeof currentStatus>): string {
+function formatReplicas({ replicas, version }: CurrentStatus): string {
   // Only the kinds of ports that are open have a column.
   const portColumns = PORT_COLUMNS.filter(({ key }) => replicas.some((replica) => replica[key] !== null));
   const newest = toZxid(Math.max(...replicas.map(({ zxid }) => Number(zxid))));
@@ -126,7 +113,7 @@ function formatReplicas({ replicas, version }: ReturnType<typeof currentStatus>)
   return formatTable([...heads, 'znodes', 'sessions', 'connections', 'watches', 'version'], rows);
 }
 
-function formatBackup({ backup }: RuntimeStatus): readonly string[] {
+export function formatBackup({ backup }: RuntimeStatus): readonly string[] {
   if (backup === undefined) return [];
   const { to, safeAtMs, ageMs, waitingCalls = 0 } = backup;
   const newest =
@@ -146,7 +133,7 @@ function formatProcesses(processes: readonly ProcessStatus[]): readonly string[]
   return ['', formatTable(heads, rows)];
 }
 
-type Flow = CombinedFlow & Stream;
+export type Flow = CombinedFlow & Stream;
 
 function inAll(processes: readonly ProcessStatus[]): readonly Flow[] {
   const all = processes.flatMap(({ report }) => report?.pipelines ?? []);
@@ -169,7 +156,7 @@ const FLOW_KEYS = [
 /** `in flight` for `inFlight`. */
 const FLOW_HEADS = ['pipeline', ...FLOW_KEYS.slice(1).map((key) => key.replace(/[A-Z]/, ' $&').toLowerCase())];
 
-function formatMemory(memory: MemoryStatus | undefined): readonly string[] {
+export function formatMemory(memory: MemoryStatus | undefined): readonly string[] {
   if (memory === undefined) return [];
   const [budget, cached, work] = [memory.budgetBytes, memory.cachedBytes, memory.workBytes].map(mebibytes);
   return [
@@ -177,7 +164,7 @@ function formatMemory(memory: MemoryStatus | undefined): readonly string[] {
   ];
 }
 
-function formatFlows(pipelines: readonly Flow[]): readonly string[] {
+export function formatFlows(pipelines: readonly Flow[]): readonly string[] {
   const flows = pipelines.map((pipeline) => FLOW_KEYS.map((key) => String(pipeline[key])));
   const notes = pipelines.flatMap(({ notes }) => notes);
   if (flows.length === 0) return [];
@@ -233,7 +220,7 @@ function formatCalls(pipelines: readonly CombinedFlow[]): readonly string[] {
   return rows.length === 0 ? [] : ['', formatTable(CALL_HEADS, rows)];
 }
 
-function formatDuration(ms: number | null): string {
+export function formatDuration(ms: number | null): string {
   if (ms === null) return '-';
   if (ms < 1000) return `${ms < 10 ? ms.toFixed(2) : Math.round(ms)} ms`;
   return ms < 120_000 ? `${(ms / 1000).toFixed(1)} s` : `${Math.round(ms / 60_000)} min`;
