@@ -112,7 +112,7 @@ function obstaclesOf({ generator, work, queue, retrying, parked, deadLetters }: 
     ...(isGeneratorFine ? [] : [`generator ${generator}`]),
     ...((work.oldestWaitingMs ?? 0) < LONG_WAIT_MS ? [] : [`longest wait ${formatDuration(work.oldestWaitingMs)}`]),
     ...Object.entries(counts).flatMap(([what, count]) => (count === 0 ? [] : `${count} ${what}`)),
-    // A queue's column counts failed runs, and an older process reports no work.
+    // A queue's column counts failed runs, and unknown work has no count of failures.
     ...(deadLetters > 0 && (queue || work === UNKNOWN_WORK) ? [countText(deadLetters, 'dead letter')] : []),
   ];
 }

@@ -6,6 +6,7 @@ import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { jsonBytes, parseJsonZnode } from '../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../core/events/topics/names.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
+import { hasCode } from '../../../core/kit/errors.ts';
 import { JOIN_FOLDER, JoinFolder } from '../../app/data/directory/join-folder.ts';
 import { CATALOG_PATH } from '../../app/services/catalog/catalog-znodes.ts';
 import { PROCESSES_PATH, parseFacts } from '../../app/services/health/process-facts.ts';
@@ -26,14 +27,23 @@ export interface FormatHost {
   readonly hasWorkersData: boolean;
   /** The data directory that this process owns, if any. */
   readonly dataDir: string | null;
-  /** False for data that only this run has used: it has no earlier release to go back to. */
-  readonly isNews: boolean;
+  /** `isNew`: only this run has used the data, so no rollback depends on its format. Meeting an older process ends that. */
+  readonly data: { isNew: boolean };
 }
 
 /** Idempotent. @throws RangeError with the code `WORKER_TOO_OLD` if a process could not read that format */
 export async function raiseFormat(request: FormatRequest, host: FormatHost): Promise<void> {
+  try {
+    await raise(request, host);
+  } catch (error) {
+    if (hasCode(error, 'WORKER_TOO_OLD')) host.data.isNew = false;
+    throw error;
+  }
+}
+
+async function raise(request: FormatRequest, host: FormatHost): Promise<void> {
   const { format, feature } = request;
-  const { znodes, log, isNews } = host;
+  const { znodes, log } = host;
   if (format > READABLE_FORMAT) throw tooOld('the worker', request.feature);
   while (formatAmong(await znodes.children(CATALOG_PATH)) < format) {
     await refuseOlderProcesses(request, znodes);
@@ -44,8 +54,8 @@ export async function raiseFormat(request: FormatRequest, host: FormatHost): Pro
     const path = `${CATALOG_PATH}/@format-${format}-needs-a-newer-threadkeeper`;
     const ofCatalog: ZnodeOp = { type: 'create', path, data: jsonBytes({ format }) };
     if ((await znodes.commit([...ofEventLog, ofCatalog])) === 'conflict') continue;
-    if (isNews) log.info(`${feature} has raised the data format to ${format}, which older releases cannot open`);
-    return;
+    if (host.data.isNew) return;
+    return log.info(`${feature} has raised the data format to ${format}, which older releases cannot open`);
   }
 }
 

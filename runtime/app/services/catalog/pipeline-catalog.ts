@@ -118,8 +118,7 @@ export class PipelineCatalog implements CatalogAccess {
   readonly #closing = sharedAbort();
   readonly #waiting: WaitingWork;
   #dropping: Promise<null> | null = null;
-  /** Whether an older process has kept the data format down. */
-  #hasMetOlder = false;
+  readonly #data: { isNew: boolean };
   #config: Config;
   /** Null unless a topic was renamed. */
   #renamed: RenamedTopics | null = null;
@@ -128,6 +127,7 @@ export class PipelineCatalog implements CatalogAccess {
     const seams = seamsWith(options.log);
     this.#options = { ...options, seams };
     this.#config = options.config;
+    this.#data = { isNew: options.hasNewData };
     this.#znodes = new EventZnodes(options.znodes, seams, options.signal);
     const { eventLog, heldFor, signal } = options;
     const isConfigured = (topic: string): boolean => topicsOf(this.#config).has(topic);
@@ -241,16 +241,10 @@ export class PipelineCatalog implements CatalogAccess {
 
   async raiseFormat(request: FormatRequest, { hasWorkersData } = { hasWorkersData: false }): Promise<void> {
     const { raiseFormat } = await import('../../../compat/app/raise-format.ts');
-    const { seams, eventLog, config, hasNewData } = this.#options;
+    const { seams, eventLog, config } = this.#options;
     const znodes = new EventZnodes(this.#options.znodes, seams, this.#closing.signal);
     const dataDir = eventLog === null || config.ensemble.inMemory ? null : config.ensemble.dataDir;
-    const isNews = !hasNewData || this.#hasMetOlder;
-    try {
-      await raiseFormat(request, { znodes, log: seams.log, hasWorkersData, dataDir, isNews });
-    } catch (error) {
-      this.#hasMetOlder ||= hasCode(error, 'WORKER_TOO_OLD');
-      throw error;
-    }
+    await raiseFormat(request, { znodes, log: seams.log, hasWorkersData, dataDir, data: this.#data });
   }
 
   /** @param onConverted  a pipeline that has waited for its conversion runs now */
