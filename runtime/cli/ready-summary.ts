@@ -31,7 +31,7 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
   const page = isConnected ? 'readyz' : 'commands';
   const rows: readonly SummaryLine[] = [
     ...(isConnected ? [['ZooKeeper', `connected to ${connectString}`] as const] : replicaRows(ready, ensemble)),
-    ...(ready.page === null ? [] : [['page', ready.page] as const]),
+    ...(ready.page === null ? [] : pageRows(ready.page, pipelines)),
     ...(ensemble.adminPort === null || ensemble.adminPort === 0
       ? []
       : [['admin', `http://${ensemble.adminHost ?? ensemble.host}:${ensemble.adminPort}/${page}`] as const]),
@@ -51,6 +51,15 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
     `  ${style(2, 'stop'.padEnd(10))} Ctrl-C`,
     '',
   ].join('\n');
+}
+
+/** The page, and the screen of each definition that has live tables. */
+function pageRows(page: string, pipelines: readonly PipelineConfig[]): readonly SummaryLine[] {
+  const keeping = pipelines.filter((one) => definedSteps(one)?.some((step) => /^keep\b/.test(step)));
+  return [
+    ['page', page],
+    ...keeping.map(({ name }, index) => [index === 0 ? 'tables' : '', `${page}#/pipelines?name=${name}`] as const),
+  ];
 }
 
 function replicaRows(

@@ -36,7 +36,8 @@ export function Graph({
     if (frame.current !== null) observer.observe(frame.current);
     return () => observer.disconnect();
   }, []);
-  const parts = room === 0 ? [] : connectedParts(nodesOf(pipelines, dashboard), pipelines.flatMap(edgesOf));
+  const edges = pipelines.flatMap((one) => edgesOf(one, dashboard));
+  const parts = room === 0 ? [] : connectedParts(nodesOf(pipelines, dashboard), edges);
   return (
     <section class="card graph" aria-label="Graph of topics and handlers" tabIndex={0}>
       <svg class="hidden" aria-hidden="true">
@@ -103,26 +104,46 @@ function Drawing({
 
 /** In the order of the flow as far as the configuration has it, for keyboards and screen readers. */
 function nodesOf(pipelines: readonly PipelineCard[], dashboard: Dashboard): readonly Node[] {
-  const nodes = pipelines.flatMap((one) => [
-    ...(one.inputs ?? []).map((topic) => topicNode(topic, dashboard)),
-    ...(one.outline.generator === null ? [] : [generatorNode(one, one.outline.generator)]),
-    topicNode(one.topic, dashboard),
-    ...(isReader(one) ? [handlerNode(one)] : []),
-    ...one.outputs.map((topic) => topicNode(topic, dashboard)),
-  ]);
+  const topicNodes = (topics: readonly string[]) => topics.map((topic) => topicNode(topic, dashboard));
+  const nodes = pipelines.flatMap((one) => {
+    const { inputs, generator, topics } = sourcesOf(one, dashboard);
+    return [
+      ...topicNodes(inputs),
+      ...(generator === null ? [] : [generatorNode(one, generator)]),
+      ...topicNodes(topics),
+      ...(isReader(one) ? [handlerNode(one)] : []),
+      ...topicNodes(one.outputs),
+    ];
+  });
   return [...new Map(nodes.map((node) => [node.id, node])).values()];
 }
 
-function edgesOf(pipeline: PipelineCard): readonly Edge[] {
-  const { name, topic, outline, inputs = [], outputs, rate } = pipeline;
+function edgesOf(pipeline: PipelineCard, dashboard: Dashboard): readonly Edge[] {
+  const { name, topic, outputs, rate } = pipeline;
+  const { inputs, generator, topics } = sourcesOf(pipeline, dashboard);
   const { tone } = verdictOf(pipeline);
   const fed = { from: `generator:${name}`, to: `topic:${topic}`, tone: generatorTone(pipeline) };
   return [
     ...inputs.map((input) => ({ from: `topic:${input}`, to: fed.from, tone: fed.tone })),
-    ...(outline.generator === null ? [] : [fed]),
-    ...(isReader(pipeline) ? [{ from: `topic:${topic}`, to: `pipeline:${name}`, tone }] : []),
+    ...(generator === null ? [] : [fed]),
+    ...(isReader(pipeline) ? topics.map((read) => ({ from: `topic:${read}`, to: `pipeline:${name}`, tone })) : []),
     ...outputs.map((to) => ({ from: `pipeline:${name}`, to: `topic:${to}`, tone: rate ? 'good' : 'quiet' })),
   ];
+}
+
+/**
+ * What comes before a pipeline: the topics that its generator merges, that generator, and the topics that it reads. A definition's
+ * merge and its topic `<name>.merged` are internal, so the definition's inputs take their place.
+ */
+function sourcesOf(pipeline: PipelineCard, { pipelines }: Dashboard) {
+  const shown = (topic: string) => pipelines.find((one) => one.topic === topic && mergesItself(one))?.inputs ?? [topic];
+  const { topic, outline, inputs = [] } = pipeline;
+  if (mergesItself(pipeline)) return { inputs: [], generator: null, topics: inputs };
+  return { inputs: inputs.flatMap(shown), generator: outline.generator, topics: shown(topic) };
+}
+
+function mergesItself({ topic, outline }: PipelineCard): boolean {
+  return outline.isDefined === true && outline.generator === 'merge' && topic.endsWith('.merged');
 }
 
 function generatorTone({ generator, state }: PipelineCard): string {

@@ -18,6 +18,8 @@ const PATHS = {
   replicas: 'M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75H5M4.5 11.25H5',
   config: 'M2 4h12M2 8h12M2 12h12M5 2.5v3M11 6.5v3M7 10.5v3',
   log: 'M2.5 3.5h11M2.5 6.5h8M2.5 9.5h11M2.5 12.5h6',
+  table: 'M2 3h12v10H2zM2 6.5h12M6 3v10',
+  history: 'M3 13.5v-4M6.3 13.5v-8M9.7 13.5v-6M13 13.5v-11',
   generator: 'M9 1.5L3 9h4.5L7 14.5L13 7H8.5z',
   search: 'M7 12a5 5 0 1 0 0-10a5 5 0 0 0 0 10M10.7 10.7L14 14',
   check: 'M3.5 8.5l3 3l6-7',

@@ -16,6 +16,7 @@ import {
   workingPipelines,
 } from './health.js';
 import { Icon } from './icons.js';
+import { TableLinks } from './kept-tables.js';
 import { Notices } from './notices.js';
 import { type PipelineRow, PipelineTable } from './pipeline-table.js';
 import { linkTo, type ViewProps } from './route.js';
@@ -56,6 +57,7 @@ function AllPipelines({ dashboard }: { readonly dashboard: Dashboard }): JSX.Ele
       <Notices notices={[...pipelines, dashboard].flatMap(({ notices = [] }) => notices)} />
       <Damage damaged={dashboard.damaged} />
       <HeldRuns overviews={overviews} />
+      <TableLinks pipelines={pipelines} />
       <RunsTable overviews={answer} pipelines={queues} />
       {queues.length > 0 && answer === null && problem === null && <Loading />}
       {problem !== null && (

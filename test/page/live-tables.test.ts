@@ -103,6 +103,19 @@ t('each keep has a table that follows its values, and each key a history', async
   await page.context().close();
 });
 
+t('the opening view links to each table, and its graph has no internal node', async () => {
+  const page = await open('');
+  await page.locator(`[data-edge="topic:${numbers.name} pipeline:board"]`).waitFor({ state: 'attached' });
+  const nodes = await page.locator('.node b').allInnerTexts();
+  assert.equal(nodes.sort(), ['board', numbers.name, 'shapes', 'shapes']);
+  const links = page.getByRole('region', { name: 'Live tables' }).getByRole('link');
+  assert.equal(await links.allInnerTexts(), ['board/tens', 'board/words', 'board/now', 'board/groups', 'shapes']);
+  await assertAccessible(page);
+  await links.getByText('board/groups').click();
+  await shows(page, 'board/groups', /^Key sum\nall /);
+  await page.context().close();
+});
+
 t('a table without a name takes values of any shape, has pages and a search, and loses a deleted key', async () => {
   const page = await open('name=shapes');
   await shows(page, 'shapes', /No key has a value/);

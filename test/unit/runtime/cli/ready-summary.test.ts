@@ -1,5 +1,6 @@
 /** What `start` prints when it is ready, for programs and for people. */
 
+import { definePipeline } from '../../../../plugins/streams/index.ts';
 import { loadConfig } from '../../../../runtime/app/config/load.ts';
 import { readySummary } from '../../../../runtime/cli/ready-summary.ts';
 import { readyLine } from '../../../../runtime/cli/start.ts';
@@ -58,6 +59,22 @@ t('people get addresses, pipelines, and commands to try', async () => {
   stop       Ctrl-C
 `,
   );
+});
+
+t('with a page, people get the address of each definition that has live tables', async () => {
+  const pipelines = [
+    definePipeline('copy', (from) => from('keep').to('copies')),
+    definePipeline('last', (from) => from('hits').keep()),
+    definePipeline('site', (from) => from('hits').keep({ name: 'now' })),
+  ];
+  const { config } = await loadConfig({ cwd: '/srv', env: {}, inline: { pipelines } });
+  const summary = readySummary({ ...ready, page: 'http://127.0.0.1:8088/' }, { config, hasColors: false });
+  assert.equal(summary.match(/.*http:.*/g), [
+    '  page       http://127.0.0.1:8088/',
+    '  tables     http://127.0.0.1:8088/#/pipelines?name=last',
+    '             http://127.0.0.1:8088/#/pipelines?name=site',
+  ]);
+  assert.not.match(readySummary(ready, { config, hasColors: false }), 'tables');
 });
 
 t.run();
