@@ -1,4 +1,4 @@
-/** `npm run screenshots`: takes the pictures for the docs. `ONLY=live-table` takes those of one scene. */
+/** `npm run screenshots`: takes the pictures for the docs. `ONLY=demo` takes those of one scene. */
 
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -92,16 +92,12 @@ async function saveStream(): Promise<void> {
   }
 }
 
-async function saveLiveTable(): Promise<void> {
+async function saveAnalytics(): Promise<void> {
   const { path: cwd, remove } = makeTemporaryDirectory('analytics');
   const demo = new ThreadkeeperProcess(['--simulate'], { cwd, main: join(ANALYTICS, 'main.mjs'), env: { PORT: '0' } });
   try {
     await eventually(() => /time is advanced/.test(demo.stdout + demo.stderr), { withinMs: 300_000 });
     const [url = ''] = /http\S+/.exec(demo.stdout) ?? [];
-    const page = await looking.at(`${url}/admin/#/pipelines?name=site`, { viewport: { ...viewport, height: 858 } });
-    await page.getByText(/\d per second/).waitFor();
-    await page.locator('.kept canvas').last().waitFor();
-    await save(page, 'live-table');
     const dashboard = await looking.at(url, { viewport });
     await dashboard.getByText('United States').waitFor();
     await save(dashboard, 'analytics');
@@ -136,6 +132,9 @@ async function saveDemo(): Promise<void> {
   });
   try {
     await pause(1000 * SECONDS);
+    const table = await looking.at(`${address}#/pipelines?name=dashboard`, { viewport: { ...viewport, height: 802 } });
+    await table.locator('.kept canvas').last().waitFor();
+    await save(table, 'live-table');
     for (const [name, view] of Object.entries(PICTURES)) {
       const page = await looking.at(`${address}#/${view}`, { viewport });
       await page.getByRole('table').first().waitFor();
@@ -147,7 +146,7 @@ async function saveDemo(): Promise<void> {
   }
 }
 
-const SCENES = { runs: saveRuns, stream: saveStream, 'live-table': saveLiveTable, key: saveKey, demo: saveDemo };
+const SCENES = { runs: saveRuns, stream: saveStream, analytics: saveAnalytics, key: saveKey, demo: saveDemo };
 const looking = await Looking.begin();
 try {
   mkdirSync(FOLDER, { recursive: true });

@@ -1,9 +1,12 @@
 /** The tour of docs/demo.md: the configuration of `npm start`, with one replica, on free ports and in a temporary data directory. */
 
 import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { resolve } from 'node:path';
 import { apis } from '../../core/events/kafka/apis.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
+import { testTopology } from '../../runtime/app/testing.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
@@ -12,7 +15,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('programs/tour');
+const t = suite('programs/tour', { timeoutMs: 120_000 });
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const SLOWLY = { everyMs: 200 };
@@ -50,8 +53,18 @@ async function kafkaTopics({ stdout }: ThreadkeeperProcess): Promise<readonly (s
   return topics.map(({ name }) => name);
 }
 
+/** Waits for a window that has begun after this call, so an earlier process cannot have stored it. */
+async function assertLiveTable(demo: ThreadkeeperProcess): Promise<void> {
+  const now = new Date().toISOString();
+  await eventually(async () => {
+    const [, start = ''] = /"start": ?"(.*?)"/.exec(await ask(demo, 'events state dashboard/areas California')) ?? [];
+    return start > now;
+  }, SLOWLY);
+  assert.not.match(await ask(demo, 'status --json'), /"late": ?[1-9]/);
+}
+
 t(
-  'it has state, timers, Kafka and ZooKeeper, and starts again on its data while optional ports are taken',
+  'it has live tables, state, timers, Kafka and ZooKeeper, and starts again on its data while optional ports are taken',
   async () => {
     const first = await startTour({ kafka: 0, ui: 0 });
     try {
@@ -62,6 +75,7 @@ t(
       });
       await eventually(async () => /"strongest":/.test(await ask(first, 'events state regions')), SLOWLY);
       await eventually(async () => /quiet/.test(await ask(first, 'events timers regions')), SLOWLY);
+      await assertLiveTable(first);
       assert.ok((await kafkaTopics(first)).includes('earthquakes'));
       assert.is(await first.signal('SIGINT'), 0);
       assert.not.match(first.stderr, /Remove the generator/, 'its replay loops, so it is never done');
@@ -77,6 +91,7 @@ t(
       try {
         await eventually(() => second.stderr.includes(`Kafka port 127.0.0.1:${port} is in use`));
         assert.match(second.stderr, /the page cannot be served/);
+        await assertLiveTable(second);
         assert.ok((await kafkaTopics(second)).includes('earthquakes'));
         assert.is(String((await withClient(second, (client) => client.getData('/config'))).data), 'new_value');
       } finally {
@@ -87,5 +102,57 @@ t(
     }
   },
 );
+
+/** The pipelines that lead to the tables, with a file that lasts for about ten seconds. */
+function shortDemo(): object {
+  const { pipelines, propagator, topics } = JSON.parse(readFileSync(resolve(ROOT, 'cosmiconfig.json'), 'utf8'));
+  const [{ handler: _, ...replay }] = pipelines;
+  const { options } = replay.generator;
+  const rows = readFileSync(resolve(ROOT, options.file), 'utf8').split('\n');
+  options.file = resolve(data.path, 'short.ndjson');
+  writeFileSync(options.file, rows.slice(0, 90).join('\n'));
+  return { propagator, topics, pipelines: [replay, ...pipelines.slice(-2)] };
+}
+
+t('its history counts each earthquake once, if the file begins again early or after its end', async () => {
+  const topology = await testTopology({ ...shortDemo(), directory: ROOT });
+  const startMs = topology.clock.now();
+  const assertHistory = async (windows: number) => {
+    const history = (await topology.historyOf('dashboard/areas', 'Alaska')).map(propertiesOf);
+    const alaskan = topology
+      .events('earthquakes')
+      .filter(({ event }) => event.partitionkey === 'Alaska' && event.subject !== 'again');
+    assert.ok(history.length >= windows, `${history.length} windows`);
+    assert.ok(topology.clock.now() - Date.parse(String(history.at(-1)?.end)) < 3000, 'the last one is recent');
+    for (const { start, end, earthquakes } of history) {
+      const [fromMs, toMs] = [Date.parse(String(start)) - startMs, Date.parse(String(end)) - startMs];
+      const inside = alaskan.filter(({ atMs }) => atMs >= fromMs && atMs < toMs);
+      assert.is(earthquakes, inside.length, String(start));
+    }
+  };
+  try {
+    await topology.advance(3000);
+    // A restart would send these again.
+    await topology.publish(
+      'earthquakes',
+      topology.events('earthquakes').map(({ event }) => ({ ...event, subject: 'again' })),
+    );
+    await topology.advance(3000);
+    await assertHistory(3);
+
+    await topology.advance(12_000);
+    assert.match(topology.events('earthquakes').at(-1)?.event.id ?? '', /~2$/, 'the second lap');
+    await assertHistory(15);
+    const { notices = [], pipelines } = topology.status();
+    assert.equal(notices, []);
+    assert.equal(
+      pipelines.flatMap(({ discarded = {} }) => Object.values(discarded).filter(Boolean)),
+      [],
+    );
+    assert.equal(topology.lines, []);
+  } finally {
+    await topology.close();
+  }
+});
 
 t.run();
