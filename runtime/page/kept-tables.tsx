@@ -24,7 +24,7 @@ export function TableLinks({ pipelines }: { readonly pipelines: readonly Pipelin
   const all = pipelines.flatMap(({ name, tables = [] }) => tables.map((table) => ({ name, table })));
   if (all.length === 0) return null;
   return (
-    <section class="card table-links" aria-label="Live tables">
+    <section class="card table-links" aria-label="Links to tables">
       <b>Live tables</b>
       {all.slice(0, LINKS_SHOWN).map(({ name, table }) => (
         <a key={tableNameOf(name, table)} href={linkTo('pipelines', { name, table: table.name })}>

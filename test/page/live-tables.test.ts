@@ -108,7 +108,7 @@ t('the opening view links to each table, and its graph has no internal node', as
   await page.locator(`[data-edge="topic:${numbers.name} pipeline:board"]`).waitFor({ state: 'attached' });
   const nodes = await page.locator('.node b').allInnerTexts();
   assert.equal(nodes.sort(), ['board', numbers.name, 'shapes', 'shapes']);
-  const links = page.getByRole('region', { name: 'Live tables' }).getByRole('link');
+  const links = page.getByRole('region', { name: 'Links to tables' }).getByRole('link');
   assert.equal(await links.allInnerTexts(), ['board/tens', 'board/words', 'board/now', 'board/groups', 'shapes']);
   await assertAccessible(page);
   await links.getByText('board/groups').click();
