@@ -10,6 +10,7 @@ import { eventually } from '../support/eventually.ts';
 import { THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const t = suite('interop/backfill on kafka', { timeoutMs: 400_000 });
 const PROGRAM = join(import.meta.dirname, 'backfill-program.js');
@@ -94,6 +95,8 @@ t('each key has its old or its new value, and the new state outlasts the worker'
   await worker.stop();
   await checkAfterMore(web, 600);
   for (const table of TABLES) assert.is(((await second.call('backfill', table)) as BackfillReport).changed, 0);
+  const { stdout, stderr } = await runThreadkeeper(['events', 'backfill', 'merging', '--yes', '--pid', `${web.pid}`]);
+  assert.match(stdout + stderr, /Keys that you have erased come back.*backfilled merging: 0 values changed/s);
 });
 
 t.run();

@@ -15,6 +15,8 @@ export interface InputFacts {
   readonly isCompacted: boolean | null;
   /** The events that retention has removed were stored before this time. Null if it has removed none. */
   readonly removedBeforeMs: number | null;
+  /** Whether that time is an estimate that moves with the clock. */
+  readonly followsClock: boolean;
   /** Whether a key's stored events may be in several partitions, which the steps read apart. */
   readonly hasGrown: boolean;
 }
@@ -33,9 +35,47 @@ export interface BackfillFacts {
 
 const NEED_ALL_VALUES = ['window', 'sliding', 'scan', 'process', 'join', 'lookup'];
 
+/** How long you have to follow the advice of a refusal, if the earliest `from` moves with the clock. */
+const ADVICE_LASTS_MS = 3_600_000;
+
+interface FirstRecord {
+  /** Whether retention has removed earlier ones. */
+  readonly isCut: boolean;
+  /** Null if its partition is empty. */
+  readonly storedMs: number | null;
+}
+
+/**
+ * Only retention by time empties a partition. That retention may have been shorter than today's, so the topic's oldest record
+ * counts too (E764).
+ * @param firsts  one for each partition
+ * @param cutMs  what was stored before this time is missing too, as after a move
+ */
+export function removalOf(
+  firsts: readonly FirstRecord[],
+  { nowMs, retentionMs, cutMs }: Readonly<Record<'nowMs' | 'retentionMs' | 'cutMs', number>>,
+): Pick<InputFacts, 'removedBeforeMs' | 'followsClock'> {
+  const cut = firsts.filter(({ isCut }) => isCut);
+  const oldestMs = Math.min(nowMs, ...firsts.flatMap(({ storedMs }) => storedMs ?? []));
+  const emptiedMs = Math.max(nowMs - retentionMs, oldestMs);
+  const removedMs = Math.max(cutMs, ...cut.map(({ storedMs }) => storedMs ?? emptiedMs));
+  return {
+    removedBeforeMs: removedMs === -Infinity ? null : removedMs,
+    followsClock: cut.some(({ storedMs }) => storedMs === null),
+  };
+}
+
 /** Null if the backfill may run. */
 export function refusalOf(facts: BackfillFacts): string | null {
-  return ofOutputs(facts) ?? ofCompaction(facts) ?? ofGrowth(facts) ?? ofRemovedEvents(facts);
+  const ofRemoval = ofRemovedEvents(facts) && ofRemovedEvents({ ...facts, inputs: facts.inputs.map(asLater) });
+  return ofOutputs(facts) ?? ofCompaction(facts) ?? ofGrowth(facts) ?? ofRemoval;
+}
+
+function asLater(input: InputFacts): InputFacts {
+  const { removedBeforeMs, followsClock } = input;
+  return removedBeforeMs !== null && followsClock
+    ? { ...input, removedBeforeMs: removedBeforeMs + ADVICE_LASTS_MS }
+    : input;
 }
 
 function ofOutputs({ branch: { graph, stored }, pipeline }: BackfillFacts): string | null {

@@ -2,7 +2,7 @@
 
 import { definePipeline, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
-import { type TestTopology, testTopology, VirtualClock } from '../../../runtime/app/testing.ts';
+import { startTestEnsemble, type TestTopology, testTopology, VirtualClock } from '../../../runtime/app/testing.ts';
 import { grow } from '../../support/growth-results.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { unchecked } from '../../support/unchecked.ts';
@@ -15,10 +15,11 @@ let kit: TestTopology;
 let isOpen = false;
 /** Stands for a deploy that corrects a function. */
 let factor = 1;
+let isBroken = false;
 
 t.after.each(async () => {
   await Promise.all([isOpen && kit.close(), site.close()]);
-  [isOpen, factor] = [false, 1];
+  [isOpen, factor, isBroken] = [false, 1, false];
 });
 t.after(() => site.directory.remove());
 
@@ -87,17 +88,62 @@ t('it is refused while a dead letter is open, and counts that event once after i
   assert.equal([(await kit.backfill('p')).changed, await kit.stateOf('p', 'a')], [0, 3]);
 });
 
-t('it does not switch if a dead letter has come meanwhile', async () => {
+/** The value 2 fails while `isBroken`. It is published during the backfill's first call. */
+async function checkRefusedAtSwitch(cause: string, event: object, config: object = {}): Promise<Runtime> {
+  let isSent = false;
   const call = async (value: number) => {
-    if (factor === 10 && value === 1) await app.publish('numbers', [at(2, 'a', 'bad')]).then(() => app.catchUp('p'));
-    return scaled(value);
+    if (factor === 1 || isSent) return value;
+    isSent = true;
+    await app.publish(numbers, [{ ...at(2, 'a', 2), ...event }]);
+    await app.catchUp('p');
+    return value;
   };
-  const app: Runtime = await site.deploy(defined((values) => values.mapAsync(call).scan(add, 0).keep()));
+  const checked = (value: number) => (isBroken && value === 2 ? assert.unreachable('not yet') : value) as number;
+  const definition = defined((values) => values.mapAsync(call).map(checked).map(scaled).scan(add, 0).keep());
+  const app: Runtime = await site.deploy(definition, config);
   await app.publish(numbers, [at(1, 'a', 1)]);
   await app.catchUp('p');
-  factor = 10;
-  assert.match(await refusalOf(app.backfill('p', { skipFailed: true })), 'open dead letters');
+  [factor, isBroken] = [10, true];
+  assert.match(await refusalOf(app.backfill('p', { skipFailed: true })), cause);
+  assert.ok(site.lines.some((line) => line.includes('nothing changed') && line.includes(cause)));
+  assert.match(await refusalOf(app.backfill('p')), cause);
   assert.is(await app.stateOf('p', 'a'), 1);
+  isBroken = false;
+  return app;
+}
+
+async function checkCountedOnce(app: Runtime): Promise<void> {
+  await app.catchUp('p');
+  await app.backfill('p');
+  assert.is(await app.stateOf('p', 'a'), 30);
+}
+
+t('it does not switch if a dead letter has come meanwhile, and works once that is discarded', async () => {
+  const app = await checkRefusedAtSwitch('open dead letters', {});
+  await app.pipelines.redrive({ pipeline: 'p', discards: true });
+  await checkCountedOnce(app);
+});
+
+t('it does not switch if a delayed event has come meanwhile', async () => {
+  await checkRefusedAtSwitch('delayed events', { notbefore: '2999-01-01T00:00:00Z' });
+});
+
+t('it does not switch if an event is parked meanwhile, and works once you have fixed what status names', async () => {
+  const broker = await startTestEnsemble({ replicas: 1, topics: { seed: {} } });
+  const on = (create: boolean) => ({
+    propagator: { use: 'kafka', options: { brokers: broker.kafka.bootstrapServers, partitions: 1, create } },
+    topics: {},
+  });
+  try {
+    await site.deploy(totals, on(true));
+    const parking = await checkRefusedAtSwitch('parked events', {}, on(false));
+    const finding = (await parking.status()).findings?.find(({ code }) => code === 'letters-wait');
+    assert.match(finding?.detail ?? '', 'topic p.dead-letters cannot be created');
+    await checkCountedOnce(await site.deploy(totals, on(true)));
+  } finally {
+    await site.close();
+    await broker.close();
+  }
 });
 
 t('it is refused while an event is delayed, and counts it once afterwards', async () => {
@@ -148,7 +194,7 @@ for (const [name, step] of Object.entries(TIMED)) {
 
 t('a compacted input may fill a table or a group, but no total of its values', async () => {
   const definition = defined((values) => {
-    values.scan(add, 0).keep({ name: 'totals' });
+    values.map(scaled).scan(add, 0).keep({ name: 'totals' });
     values
       .map(scaled)
       .groupBy(() => 'all')
@@ -164,6 +210,8 @@ t('a compacted input may fill a table or a group, but no total of its values', a
   factor = 10;
   await kit.backfill('p/latest');
   assert.equal(await kit.stateOf('p/latest', 'all'), { key: 'all', sum: 60 });
+  await kit.reprocess('p');
+  assert.equal(await valuesOf(kit, 'p/totals'), { a: 30, b: 40 });
 });
 
 async function removeUpTo(app: Runtime, offsets: readonly number[]): Promise<void> {
@@ -179,12 +227,9 @@ t('it does not read across a growth, until the events from before that are gone'
   await app.publish(numbers, [at(1, 'a', 1)]);
   await app.catchUp('p');
   await grow(app, 2, 'numbers');
-  assert.match(await refusalOf(app.backfill('p')), 'topic numbers has grown');
+  assert.match(await refusalOf(app.backfill('p')), /topic numbers has grown.*Wait until retention has removed/);
   await removeUpTo(app, [1]);
-  await app.backfill('p', { from: advisedFrom(await refusalOf(app.backfill('p'))) }).catch(async (error: Error) => {
-    // The partition is empty, so the earliest time follows the clock.
-    await app.backfill('p', { from: { timeMs: advisedFrom(error.message).timeMs + 60_000 } });
-  });
+  await app.backfill('p', { from: advisedFrom(await refusalOf(app.backfill('p'))) });
   assert.is(await app.stateOf('p', 'a'), 1);
 });
 
@@ -224,6 +269,36 @@ t(
   },
 );
 
+t('with a partition that retention has emptied, the advised from still works a while later', async () => {
+  await simulate(
+    defined((values) => values.map(scaled).keep()),
+    { topics: { numbers: { partitions: 2, retentionMs: 7 * DAY_MS } } },
+  );
+  await live(20, (day) => (day === 0 ? ['a', 'd'] : ['a']));
+  factor = 10;
+  await kit.advance(DAY_MS / 2);
+  const from = advisedFrom(await refusalOf(kit.backfill('p')));
+  await kit.advance(600_000);
+  await kit.backfill('p', { from });
+  assert.equal(await valuesOf(kit, 'p'), { a: 10, d: 1 });
+});
+
+t('a retention that was raised after it had emptied the input allows no earlier from', async () => {
+  const definition = defined((values) =>
+    values
+      .window(DAYS)
+      .aggregate(SUM)
+      .keep({ historyMs: 400 * DAY_MS }),
+  );
+  const app = await site.deploy(definition, { topics: { numbers: { partitions: 1, retentionMs: 30 * DAY_MS } } });
+  const daysAgo = (days: number) => ({ ...at(0, 'a', 1), time: new Date(Date.now() - days * DAY_MS).toISOString() });
+  await app.publish(numbers, [daysAgo(3), daysAgo(0)]);
+  await app.catchUp('p');
+  await removeUpTo(app, [2]);
+  await refusalOf(app.backfill('p', { from: { timeMs: Date.now() - 5 * DAY_MS } }));
+  assert.is((await app.historyOf('p', 'a')).length, 1);
+});
+
 t('from leaves room for a dedupe, whose first copy of a value may be gone', async () => {
   const earliestWith = async (withinMs: number) => {
     await simulate(
@@ -262,6 +337,9 @@ t('with all events stored, the way out for a scan is to leave out from', async (
   await simulate(totals);
   await kit.publish(numbers, [at(1, 'a', 1)]);
   assert.match(await refusalOf(kit.backfill('p', { from: { timeMs: START_MS } })), 'so leave out from');
+  factor = 10;
+  await kit.backfill('p');
+  assert.is(await kit.stateOf('p', 'a'), 10);
 });
 
 t('a window that has been open since before from needs an earlier from, or a wait', async () => {
@@ -279,7 +357,9 @@ t('a window that has been open since before from needs an earlier from, or a wai
   );
   await live(20);
   assert.match(await refusalOf(kit.backfill('p')), 'Wait until the time of p has reached 2024-02-01T00:00:00.000Z');
-  await kit.advance(14 * DAY_MS);
+  await kit.advance(10 * DAY_MS);
+  await kit.publish(numbers, [at(29 * 86_400, 'a', 1)]);
+  await kit.advance(4 * DAY_MS);
   await kit.advanceTime('p', Date.UTC(2024, 1, 1));
   await kit.backfill('p', { from: advisedFrom(await refusalOf(kit.backfill('p'))) });
 });

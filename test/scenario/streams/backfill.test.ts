@@ -174,6 +174,20 @@ t('only differences are written, ranks do not decide, and what the new code does
   assert.equal(seen, ['same 1']);
 });
 
+t('a value whose rank alone was wrong gets the new rank, and its subscribers get nothing', async () => {
+  const build = (shiftMs: number) =>
+    definePipeline('p', (from) => from(numbers, { time: (_, { time }) => time + shiftMs }).keep());
+  await feed(await site.deploy(build(3_600_000)), at(1, 'a', 1));
+  const app = await site.deploy(build(0));
+  const seen: unknown[] = [];
+  app.states$('p').subscribe(({ state }) => seen.push(state));
+  await eventually(() => seen.length === 1);
+  assert.is((await app.backfill('p')).changed, 0);
+  await feed(app, at(2, 'a', 2));
+  await eventually(() => seen.includes(2));
+  assert.equal(seen, [1, 2]);
+});
+
 t('if no value differs, no kept value is written, and the old entries of the steps are deleted', async () => {
   const app = await site.deploy(
     defined((values) => {

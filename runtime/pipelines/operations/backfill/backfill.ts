@@ -121,6 +121,7 @@ export class Backfill {
   async #compute(signal: AbortSignal): Promise<BackfillReport> {
     const live = this.#live;
     await live.checkNothingIsAside(signal);
+    await live.checkIsAlone(signal);
     // Otherwise the rest of an import would come after the time has moved, and be late.
     await raceAbort(catchUp(this.#running, live.name, { signal }), signal).catch((error: unknown) => {
       throw live.isPaused || live.sink.heldBecause !== null ? live.refusal(messageOf(error)) : error;
@@ -158,9 +159,10 @@ export class Backfill {
       const cut = await this.#live.whileStill((now) => now, work.signal);
       const startMs = clock.elapsedMs();
       await this.#read(work, cut);
-      // Late events count for as long as the time stands still.
-      isTimeMoving ||= clock.elapsedMs() - startMs < SHORT_ROUND_MS || round === ROUNDS_MAX / 2;
-      if (isTimeMoving) await this.#advance(work, cut);
+      // Late events count for as long as the time stands still. Those that came during the first round always do (E763).
+      isTimeMoving ||= (round > 1 && clock.elapsedMs() - startMs < SHORT_ROUND_MS) || round === ROUNDS_MAX / 2;
+      if (!isTimeMoving) continue;
+      await this.#advance(work, cut);
       if (clock.elapsedMs() - startMs < SHORT_ROUND_MS || round === ROUNDS_MAX) return;
     }
   }

@@ -43,7 +43,7 @@ export class LiveDefinition {
   readonly #running: RunningPipelines;
   readonly #pipeline: Pipeline;
   readonly #countLetters: BackfillRequest['countLetters'];
-  /** Null until the first cut. */
+  /** Null until its partitions were first checked. */
   #assignments: string | null = null;
 
   /** @throws RangeError */
@@ -113,6 +113,9 @@ export class LiveDefinition {
   /** @throws Refusal while it has events that a backfill would count, and that it would get again afterwards */
   async checkNothingIsAside(signal: AbortSignal): Promise<void> {
     const { store, scheduler } = this.sink.intake;
+    // With `keep`, an event is parked only while its dead letter cannot be written. No redrive works then.
+    if (scheduler.counts.parked > 0)
+      throw this.refusal('it has parked events, which would count twice. First fix what "threadkeeper status" names');
     const letters = await raceAbort(
       Promise.resolve(this.#countLetters?.(this.name) ?? this.#pipeline.letters.open),
       signal,
@@ -121,8 +124,6 @@ export class LiveDefinition {
       throw this.refusal(
         `it has open dead letters, whose events would count twice. First run threadkeeper events dlq redrive ${this.name}, or discard them`,
       );
-    if (scheduler.counts.parked > 0)
-      throw this.refusal('it has parked events, which would count twice. First fix what "threadkeeper status" names');
     const nowMs = this.services.seams.clock.now();
     const hasDelayed = (records: KeyStore) =>
       this.partitions.some((one) => records.countDelayedAfter(one, nowMs, 1) > 0);
@@ -134,6 +135,13 @@ export class LiveDefinition {
       ))
     )
       throw this.refusal('it has delayed events, which would count twice. Wait until they are handled');
+  }
+
+  /** Call it before you wait for its offsets, which would never come for the partitions of another process. @throws Refusal */
+  async checkIsAlone(signal: AbortSignal): Promise<void> {
+    if (this.recipe.isMerged) return;
+    await raceAbort(this.sink.intake.subscription.joined(), signal);
+    this.#checkPartitions();
   }
 
   /** No event, tick or commit of the definition runs during the work. @throws Refusal unless this process has all partitions */

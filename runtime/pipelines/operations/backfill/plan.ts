@@ -1,7 +1,7 @@
 /** Gathers the facts for the rules in core/events/backfill, and finds out what a backfill will do. It changes nothing. */
 
 import { type Branch, branchOf, inputsIn, isTotal, tablesIn } from '../../../../core/events/backfill/branch.ts';
-import { type InputFacts, isAddedAfter, refusalOf } from '../../../../core/events/backfill/refusals.ts';
+import { type InputFacts, isAddedAfter, refusalOf, removalOf } from '../../../../core/events/backfill/refusals.ts';
 import type { BackfillOptions, BackfillReport } from '../../../../core/events/backfill/report.ts';
 import { addedInAll } from '../../../../core/events/backfill/step-notes.ts';
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
@@ -99,23 +99,24 @@ async function inputOf(
   const startOf = async (at: number) => Math.max(await bounds.startOf(at, signal), skipped.offsets[at] ?? 0);
   const start = { topic: name, topicId, offsets: await Promise.all(ends.map((_, at) => startOf(at))) };
   const cleanup = await topic.propagator.rewind?.cleanup?.();
-  const nowMs = services.seams.clock.now();
-  // Only retention by time empties a partition.
-  const removedBefore = async (offset: number, partition: number): Promise<number> =>
-    offset === (skipped.offsets[partition] ?? 0)
-      ? -Infinity
-      : ((await oldestMs(topic, { partition, offset }, signal)) ?? nowMs - (cleanup?.retentionMs ?? 0));
   const cutMs = cutMsIn(jsonIn((await services.znodes.read(cutCopyPath(topicId)))?.data ?? null));
-  const removedMs =
-    cleanup?.policy === 'compact'
-      ? -Infinity
-      : Math.max(cutMs, skipped.beforeMs, ...(await Promise.all(start.offsets.map(removedBefore))));
+  const isCut = (offset: number, partition: number): boolean => offset !== (skipped.offsets[partition] ?? 0);
+  const firstOf = async (offset: number, partition: number) => ({
+    isCut: isCut(offset, partition),
+    storedMs: await oldestMs(topic, { partition, offset }, signal),
+  });
+  const isCompact = cleanup?.policy === 'compact';
+  const removal = removalOf(await Promise.all(!isCompact && start.offsets.some(isCut) ? start.offsets.map(firstOf) : []), {
+    nowMs: services.seams.clock.now(),
+    retentionMs: cleanup?.retentionMs ?? 0,
+    cutMs: isCompact ? -Infinity : Math.max(cutMs, skipped.beforeMs),
+  });
   const { growths = [], warnings = [] } = recipe.isMerged ? {} : await growthsAfter(start, services);
   const erased = `topic ${name} is on Kafka, where an erase removes no events. Keys that you have erased come back: erase them again`;
   return {
     topic: name,
     isCompacted: cleanup === null ? null : cleanup !== undefined && cleanup.policy !== 'delete',
-    removedBeforeMs: removedMs === -Infinity ? null : removedMs,
+    ...removal,
     hasGrown: growths.length > 0,
     start,
     offsets: ends.reduce((sum, end, partition) => sum + Math.max(0, end - (start.offsets[partition] ?? 0)), 0),

@@ -12,6 +12,7 @@ const BATCH_EVENTS = 2048;
 
 export class Reader {
   readonly #starts: readonly InputPosition[];
+  readonly #reads: Plan['report']['reads'];
   readonly #closing = sharedAbort();
   readonly #run: MergeRun;
   readonly #batches: AsyncGenerator<MergedBatch>;
@@ -19,7 +20,8 @@ export class Reader {
   #limits: readonly InputPosition[];
   #reached: readonly InputPosition[];
 
-  constructor({ recipe, services: { topics, seams } }: LiveDefinition, { starts }: Plan, signal: AbortSignal) {
+  constructor({ recipe, services: { topics, seams } }: LiveDefinition, { starts, report }: Plan, signal: AbortSignal) {
+    this.#reads = report.reads;
     this.#starts = this.#limits = this.#reached = starts;
     const ordered = recipe
       .inputs(() => seams.clock.now())
@@ -78,9 +80,10 @@ export class Reader {
 
   #limitOf(start: InputPosition, positions: readonly InputPosition[]): InputPosition {
     const { topic, topicId } = start;
-    // The definition may not have read a new input yet.
     const { offsets: handled = [], topicId: handledId = '' } = positions.find((one) => one.topic === topic) ?? {};
     // To read nothing instead would delete every value.
+    if (handled.length === 0 && this.#reads.some((one) => one.topic === topic && one.offsets > 0))
+      throw new Error(`the definition has no position in topic ${topic}. Repeat it once that has read the topic`);
     if (![topicId, ''].includes(handledId)) throw new Error(`topic ${topic} was created again. Repeat it`);
     if (handled.length > start.offsets.length) throw new Error(`topic ${topic} has grown. Repeat it`);
     const offsets = start.offsets.map((first, partition) => Math.max(first, handled[partition] ?? 0));
