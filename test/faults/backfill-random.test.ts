@@ -19,12 +19,18 @@ const t = suite('backfills of random definitions', { timeoutMs: 300_000 });
 const AT_ONCE = 10;
 const MOMENTS = ['after the switch', 'after more events', 'at the end'];
 const directory = makeTemporaryDirectory('backfill-random');
-const totals = { definitions: 0, refused: 0, 'with changed values': 0, 'changed values': 0, polls: 0 };
+const totals = new Map<string, number>();
 
 t.after(() => {
   directory.remove();
-  console.log(Array.from(Object.entries(totals), (total) => total.join(': ')).join(', '));
+  console.log(Array.from(totals, (total) => total.join(': ')).join(', '));
 });
+
+/** An open dead letter would refuse the backfill. */
+function entryOf({ name, twist }: Change) {
+  const ofFailures = twist === 'failures' && { onPoison: 'skip', retry: { attempts: 1 } };
+  return { name, handling: { onExpired: 'drop', ...ofFailures } };
+}
 
 async function inApp<Result>(
   dataDir: string,
@@ -40,7 +46,7 @@ async function inApp<Result>(
     ensemble: { replicas: 1, clientPort: null, dataDir, forceSync: false },
     propagator: { use: 'log', options: { fsync: false } },
     topics: Object.fromEntries(topics.map(({ topic, partitions }) => [topic, { partitions }])),
-    pipelines: stories.map((story) => story.definitionOf(story.change[version])),
+    pipelines: stories.flatMap((story) => [story.definitionOf(story.change[version]), entryOf(story.change)]),
   };
   const app = await start({ cwd: directory.path, config: unchecked(config), log() {} });
   const playing = stories.map((story) =>
@@ -49,28 +55,45 @@ async function inApp<Result>(
   return await Promise.all(playing).finally(() => app.close());
 }
 
-function describe({ seed, what, target, steps, oldSteps }: Change, problem: string): string {
+function describe({ seed, what, target, twist, fromMs, steps, oldSteps }: Change, problem: string): string {
   const before = codeOf(oldSteps).filter((line, at) => line !== codeOf(steps)[at]);
-  return [`SEED=${seed}, ${what}, backfill of ${target}: ${problem}`, ...codeOf(steps), `before: ${before}`].join('\n');
+  const beside = fromMs === null ? twist : `from ${new Date(fromMs).toISOString()}`;
+  return [
+    `SEED=${seed}, ${what}, with ${beside}, backfill of ${target}: ${problem}`,
+    ...codeOf(steps),
+    `before: ${before}`,
+  ].join('\n');
 }
 
-function* differences(table: string, found: Values, ...allowed: readonly Values[]): Generator<string> {
-  const [own, ...others] = [found, ...allowed].map((values) => values.get(table));
-  for (const place of new Set([own, ...others].flatMap((values) => [...(values?.keys() ?? [])]))) {
-    const wanted = others.map((values) => values?.get(place));
-    if (!wanted.includes(own?.get(place)))
-      yield `${table} has ${own?.get(place)} for ${place}, not ${wanted.join(' or ')}`;
+/** @param allowedAt  those of `all` whose value a place may have */
+function* differences(
+  table: string,
+  found: Values,
+  all: readonly Values[],
+  allowedAt = (_place: string) => all,
+): Generator<string> {
+  for (const place of new Set([found, ...all].flatMap((values) => [...(values.get(table)?.keys() ?? [])]))) {
+    const [own, ...wanted] = [found, ...allowedAt(place)].map((values) => values.get(table)?.get(place));
+    if (!wanted.includes(own)) yield `${table} has ${own} for ${place}, not ${wanted.join(' or ')}`;
   }
 }
 
 type Sights = Readonly<Record<'filled' | 'untouched' | 'reprocessed', Sight>>;
 
+/** With `from`, a key may keep its old value, and only a step that the deploy has added may replace an earlier window. */
+function oraclesAt(place: string, { fromMs, what }: Change, { untouched, reprocessed }: Sights): readonly Values[] {
+  const startMs = Date.parse(/ (\d{4}-[^Z]+Z)/.exec(place)?.[1] ?? '');
+  if (fromMs === null || startMs >= fromMs) return [reprocessed.values];
+  return startMs < fromMs && !what.includes('added') ? [untouched.values] : [untouched.values, reprocessed.values];
+}
+
 function* problemsAt(change: Change, branch: Pick<BackfillReport, 'tables' | 'steps'>, sights: Sights) {
   const { filled, untouched, reprocessed } = sights;
   for (const { name } of change.tables) {
     const isInBranch = branch.tables.includes(name);
-    for (const difference of differences(name, filled.values, (isInBranch ? reprocessed : untouched).values))
-      yield `${difference}, as ${isInBranch ? 'after a reprocess' : 'without a backfill'}`;
+    const allowedAt = (place: string) => (isInBranch ? oraclesAt(place, change, sights) : [untouched.values]);
+    for (const difference of differences(name, filled.values, [untouched.values, reprocessed.values], allowedAt))
+      yield `${difference}, ${isInBranch ? 'in' : 'outside'} the branch`;
   }
   const isOutside = (output: string): boolean => {
     const step = /^s(\d+) /.exec(output)?.[1];
@@ -81,23 +104,37 @@ function* problemsAt(change: Change, branch: Pick<BackfillReport, 'tables' | 'st
   if (found !== wanted) yield `its outputs are\n${found}\nand without a backfill\n${wanted}`;
 }
 
-function* problemsOf(change: Change, { report, polls }: Filled, sights: readonly Sights[]): Generator<string> {
-  const { tables = [], steps = [], changed = 0 } = typeof report === 'string' ? {} : report;
-  totals.definitions += 1;
-  totals.refused += Number(typeof report === 'string');
-  totals['with changed values'] += Number(changed > 0);
-  totals['changed values'] += changed;
-  totals.polls += polls.length;
+function count({ twist }: Change, { report, hasFailed, polls }: Filled): void {
+  const changed = typeof report === 'string' ? 0 : report.changed;
+  const counts = {
+    definitions: 1,
+    refused: typeof report === 'string',
+    'with changed values': changed > 0,
+    'changed values': changed,
+    polls: polls.length,
+    'ended by a failure': hasFailed,
+    [`switched with ${twist}`]: typeof report !== 'string',
+  };
+  for (const [name, more] of Object.entries(counts)) totals.set(name, (totals.get(name) ?? 0) + Number(more));
+}
+
+function* problemsOf(
+  change: Change,
+  { report, hasFailed, polls }: Filled,
+  sights: readonly Sights[],
+): Generator<string> {
+  const { tables = [], steps = [], failed = 0 } = typeof report === 'string' ? {} : report;
+  if (hasFailed !== failed > 0) yield `it has counted ${failed} failures`;
   if (typeof report !== 'string' && !tables.includes(change.target) && tables.length < change.tables.length)
     yield `it has covered only ${tables}`;
   // Up to the switch, all outputs come from the old state.
   for (const [moment, all] of sights.entries())
     for (const problem of problemsAt(change, { tables, steps: moment === 0 ? [] : steps }, all))
       yield `${MOMENTS[moment]}, ${problem}`;
-  const allowed = [polls[0], sights[0]?.filled.values].filter((values) => values !== undefined);
+  const allowed = [polls[0], polls.at(-1)].filter((values) => values !== undefined);
   for (const poll of polls)
     for (const { name } of change.tables)
-      for (const difference of differences(name, poll, ...allowed)) yield `for a reader, ${difference}`;
+      for (const difference of differences(name, poll, allowed)) yield `for a reader, ${difference}`;
 }
 
 async function problemsIn(seeds: readonly number[]): Promise<readonly string[]> {
@@ -107,7 +144,7 @@ async function problemsIn(seeds: readonly number[]): Promise<readonly string[]> 
   const onCopy = <Result>(name: string, act: (app: Runtime, story: Story) => Promise<Result>) => {
     cpSync(written, `${written}-${name}`, { recursive: true });
     return inApp(`${written}-${name}`, stories, 'steps', async (app, story) => {
-      await story.feed(app, story.change.events.afterDeploy);
+      await story.followDeploy(app, { mayExpire: name !== 'reprocessed' });
       return { result: await act(app, story), sights: await story.finish(app) };
     });
   };
@@ -122,6 +159,7 @@ async function problemsIn(seeds: readonly number[]): Promise<readonly string[]> 
       reprocessed: reprocessed[at]?.sights[moment] as Sight,
     }));
     if (typeof result.report === 'string') console.log(`seed ${change.seed}: ${result.report.split('. ')[0]}`);
+    count(change, result);
     const [problem] = problemsOf(change, result, all);
     return problem === undefined ? [] : describe(change, problem);
   });

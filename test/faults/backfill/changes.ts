@@ -5,6 +5,7 @@ import { isRecord } from '../../../core/events/envelope/envelope.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { FunctionName } from '../../release/oracle/functions.ts';
 import { type Definition, type Events, planOf } from '../../release/oracle/plan.ts';
+import { START_MS } from '../../release/oracle/random-events.ts';
 import type { Call, Step } from '../../release/oracle/steps.ts';
 import { Prng } from '../../simulation/prng.ts';
 
@@ -15,8 +16,15 @@ export interface Change
   readonly oldSteps: readonly Step[];
   /** The table or the definition that is backfilled. */
   readonly target: string;
+  readonly twist: Twist;
+  /** Of the option `from`. */
+  readonly fromMs: number | null;
   readonly events: Readonly<Record<'beforeDeploy' | 'afterDeploy' | 'meanwhile' | 'afterSwitch', Events>>;
 }
+
+/** What a story has beside its change. */
+const TWISTS = ['failures', 'from', 'expired events', 'nothing', 'nothing'] as const;
+type Twist = (typeof TWISTS)[number];
 
 const WITH_STATE = ['scan', 'dedupe', 'window', 'join', 'lookup', 'combineLatest', 'process', 'groupBy'];
 /** Each fits wherever the first one does. */
@@ -37,6 +45,7 @@ const SPANS = ['sizeMs', 'gapMs', 'withinMs', 'ttlMs', 'historyMs', 'lateMs'];
 
 export function changeOf(seed: number): Change {
   const dice = new Prng(seed);
+  const twist = TWISTS[seed % TWISTS.length] as Twist;
   for (;;) {
     const [drawn] = planOf(dice.below(1e9)).definitions;
     if (drawn === undefined || drawn.tables.length === 0 || drawn.size > 5 || drawn.moves[0].length === 0) continue;
@@ -45,11 +54,14 @@ export function changeOf(seed: number): Change {
     const own = definition.steps.map((step, at) => named(step, at, name));
     // With this table, the old version has a clock too, and most backfills have something to leave alone.
     const inputs: Step = { on: own.findLastIndex(isEntrance), calls: [['keep', { name: 'inputs' }]] };
-    const steps = [...(dice.chance(0.8) ? withoutTimedOutputs(own) : own), inputs];
+    const steps = withFailuresBeforeTables([...(dice.chance(0.8) ? withoutTimedOutputs(own) : own), inputs]);
+    const tables = tablesOf(steps, name);
+    const targets = tables.slice(0, -1).filter(({ hasHistory }) => hasHistory || twist !== 'from');
+    if (targets.length === 0 || !suits(twist, steps)) continue;
     const edits = dice.pick(Object.values(EDITS))(steps, definition);
     if (edits.length === 0) continue;
     const { what, at, step } = dice.pick(edits);
-    const tables = tablesOf(steps, name);
+    const isWhole = twist === 'failures' || (twist !== 'from' && dice.chance(0.2));
     return {
       ...definition,
       seed,
@@ -57,13 +69,22 @@ export function changeOf(seed: number): Change {
       steps,
       oldSteps: steps.with(at, step),
       tables,
-      target: dice.chance(0.2) ? name : dice.pick(tables.slice(0, -1)).name,
+      target: isWhole ? name : dice.pick(targets).name,
+      twist,
+      fromMs: twist === 'from' ? START_MS + dice.between(1, 10) * definition.unitMs : null,
       events: eventsOf(definition),
     };
   }
 }
 
-/** A value must not depend on the id of a result, which a reprocess changes. An expired event counts only in a backfill. */
+/** `from` is refused for steps whose state has events of any age. */
+function suits(twist: Twist, steps: readonly Step[]): boolean {
+  const text = JSON.stringify(steps);
+  if (twist === 'from') return !/"(scan|process|groupBy|combineLatest|session|months)"/.test(text);
+  return twist !== 'failures' || text.includes('"fails"');
+}
+
+/** A value must not depend on the id of a result, which a reprocess changes. A story decides which events expire. */
 function adopted(definition: Definition, name: string): Definition {
   const text = JSON.stringify(definition, (member, value) => (member === 'expiresat' ? undefined : value));
   const renamed = text.replaceAll(definition.name, name).replaceAll('"discards"', `"${name}-out"`);
@@ -99,6 +120,18 @@ function withoutTimedOutputs(steps: readonly Step[]): readonly Step[] {
     if (!upTo(steps, at).some(isTimed)) return step;
     const [first = ['keep', { name: `s${at}` }], ...rest] = step.calls.filter(([method]) => method !== 'to');
     return { ...step, calls: [first, ...rest] };
+  });
+}
+
+/** In a reprocess, a step outside the branch would fail the event for the tables too. Other failures give values that `to` refuses. */
+function withFailuresBeforeTables(steps: readonly Step[]): readonly Step[] {
+  const before = steps.flatMap(({ calls }, at) => (calls.some(([method]) => method === 'keep') ? upTo(steps, at) : []));
+  return steps.map((step, at) => {
+    const replace = (member: string, value: unknown): unknown => {
+      if (member === 'fails') return before.includes(at) ? 'error' : undefined;
+      return propertiesOf(value).schema === 'state' && !before.includes(at) ? undefined : value;
+    };
+    return JSON.parse(JSON.stringify(step, replace));
   });
 }
 
@@ -197,6 +230,14 @@ function eventsOf(definition: Definition): Change['events'] {
 
 function only(events: Events, isKept: (event: EventInit, at: number, all: readonly EventInit[]) => boolean): Events {
   return Object.fromEntries(Object.entries(events).map(([topic, list]) => [topic, list.filter(isKept)]));
+}
+
+/** The latest time of the events before the switch. */
+export function newestMsOf({ events: { beforeDeploy, afterDeploy, meanwhile } }: Change): number {
+  return Math.max(
+    START_MS,
+    ...[beforeDeploy, afterDeploy, meanwhile].flatMap((all) => Object.values(all).flat().map(timeOf)),
+  );
 }
 
 function timeOf({ data, time }: EventInit): number {
