@@ -11,7 +11,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
-import { type Change, changeOf, upTo } from './backfill/changes.ts';
+import { advancesFirst, type Change, changeOf, upTo } from './backfill/changes.ts';
 import { type Filled, type Sight, Story, type Values } from './backfill/stories.ts';
 
 const t = suite('backfills of random definitions', { timeoutMs: 300_000 });
@@ -128,8 +128,9 @@ function* problemsOf(
   if (typeof report !== 'string' && !tables.includes(change.target) && tables.length < change.tables.length)
     yield `it has covered only ${tables}`;
   // Up to the switch, all outputs come from the old state.
+  const replacedAt = (moment: number) => (moment === 0 && !advancesFirst(change) ? [] : steps);
   for (const [moment, all] of sights.entries())
-    for (const problem of problemsAt(change, { tables, steps: moment === 0 ? [] : steps }, all))
+    for (const problem of problemsAt(change, { tables, steps: replacedAt(moment) }, all))
       yield `${MOMENTS[moment]}, ${problem}`;
   const allowed = [polls[0], polls.at(-1)].filter((values) => values !== undefined);
   for (const poll of polls)

@@ -232,6 +232,11 @@ function only(events: Events, isKept: (event: EventInit, at: number, all: readon
   return Object.fromEntries(Object.entries(events).map(([topic, list]) => [topic, list.filter(isKept)]));
 }
 
+/** An event that fails or has expired moves no clock, so the copies of a story need an `advanceTime` to get the same watermark. */
+export function advancesFirst({ twist }: Change): boolean {
+  return twist === 'failures' || twist === 'expired events';
+}
+
 /** The latest time of the events before the switch. */
 export function newestMsOf({ events: { beforeDeploy, afterDeploy, meanwhile } }: Change): number {
   return Math.max(

@@ -10,7 +10,7 @@ import type { Events } from '../../release/oracle/plan.ts';
 import { KEYS, START_MS } from '../../release/oracle/random-events.ts';
 import { addSteps, type Step } from '../../release/oracle/steps.ts';
 import { assert } from '../../support/suite.ts';
-import { type Change, meets, newestMsOf } from './changes.ts';
+import { advancesFirst, type Change, meets, newestMsOf } from './changes.ts';
 
 const FAILED = 'or set skipFailed (--skip-failed)';
 /** A history may outlast its key's latest value, so no list has all. These are the frequent keys, also after a `keyBy`. */
@@ -126,9 +126,8 @@ export class Story {
 
   /** Looks now, after more events, and at the end of all windows. Only the later two show the state of the steps. */
   async finish(app: Runtime): Promise<readonly Sight[]> {
-    const { events, unitMs, twist } = this.change;
-    // An event that fails or has expired moves no clock, so the three copies may have different watermarks.
-    if (twist === 'failures' || twist === 'expired events') await this.#advance(app, newestMsOf(this.change));
+    const { events, unitMs } = this.change;
+    if (advancesFirst(this.change)) await this.#advance(app, newestMsOf(this.change));
     const sights = [await this.#look(app)];
     await this.feed(app, events.afterSwitch);
     sights.push(await this.#look(app));
