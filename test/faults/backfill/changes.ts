@@ -126,12 +126,16 @@ function withoutTimedOutputs(steps: readonly Step[]): readonly Step[] {
 /** In a reprocess, a step outside the branch would fail the event for the tables too. Other failures give values that `to` refuses. */
 function withFailuresBeforeTables(steps: readonly Step[]): readonly Step[] {
   const before = steps.flatMap(({ calls }, at) => (calls.some(([method]) => method === 'keep') ? upTo(steps, at) : []));
-  return steps.map((step, at) => {
+  const callOf = (call: Call, mayFail: boolean): Call => {
     const replace = (member: string, value: unknown): unknown => {
-      if (member === 'fails') return before.includes(at) ? 'error' : undefined;
-      return propertiesOf(value).schema === 'state' && !before.includes(at) ? undefined : value;
+      if (member === 'fails') return mayFail ? 'error' : undefined;
+      return propertiesOf(value).schema === 'state' && !mayFail ? undefined : value;
     };
-    return JSON.parse(JSON.stringify(step, replace));
+    return JSON.parse(JSON.stringify(call, replace));
+  };
+  return steps.map(({ on, calls }, at) => {
+    const [first, ...rest] = calls.map((call) => callOf(call, before.includes(at) && call[0] !== 'to'));
+    return { on, calls: [first as Call, ...rest] };
   });
 }
 
