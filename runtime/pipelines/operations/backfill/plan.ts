@@ -106,11 +106,14 @@ async function inputOf(
     storedMs: await oldestMs(topic, { partition, offset }, signal),
   });
   const isCompact = cleanup?.policy === 'compact';
-  const removal = removalOf(await Promise.all(!isCompact && start.offsets.some(isCut) ? start.offsets.map(firstOf) : []), {
-    nowMs: services.seams.clock.now(),
-    retentionMs: cleanup?.retentionMs ?? 0,
-    cutMs: isCompact ? -Infinity : Math.max(cutMs, skipped.beforeMs),
-  });
+  const removal = removalOf(
+    await Promise.all(!isCompact && start.offsets.some(isCut) ? start.offsets.map(firstOf) : []),
+    {
+      nowMs: services.seams.clock.now(),
+      retentionMs: cleanup?.retentionMs ?? 0,
+      cutMs: isCompact ? -Infinity : Math.max(cutMs, skipped.beforeMs),
+    },
+  );
   const { growths = [], warnings = [] } = recipe.isMerged ? {} : await growthsAfter(start, services);
   const erased = `topic ${name} is on Kafka, where an erase removes no events. Keys that you have erased come back: erase them again`;
   return {
