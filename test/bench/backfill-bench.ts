@@ -50,7 +50,9 @@ async function measure(side: Side, keys: number, directory: string): Promise<Fig
   const flags = side === 'memory' ? [`--max-old-space-size=${HEAP_MIB}`] : [];
   try {
     const args = [...flags, join(import.meta.dirname, 'backfill-side.js'), side, String(keys)];
-    return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd })).stdout);
+    const running = promisify(execFile)(process.execPath, args, { cwd });
+    if (side === 'memory') running.child.stderr?.pipe(process.stderr);
+    return JSON.parse((await running).stdout);
   } finally {
     rmSync(cwd, { recursive: true, force: true });
   }

@@ -12,6 +12,8 @@ export type Figures = Partial<
 >;
 
 const LIVE_EVERY_MS = 10;
+const PROGRESS_EVERY_MS = 10_000;
+const MIB = 2 ** 20;
 const side = process.argv[2] as Side;
 const keys = Number(process.argv[3]);
 const eventsPerKey = side === 'memory' ? 1 : 5;
@@ -103,11 +105,25 @@ async function memory(): Promise<Figures> {
   const timer = setInterval(() => (heapBytes = Math.max(heapBytes, process.memoryUsage().heapUsed)), 100);
   const startMs = performance.now();
   await backfill().finally(() => clearInterval(timer));
-  return { seconds: (performance.now() - startMs) / 1000, heap: heapBytes / 2 ** 20 };
+  return { seconds: (performance.now() - startMs) / 1000, heap: heapBytes / MIB };
+}
+
+/** Five million keys take many minutes. */
+async function showProgress(): Promise<void> {
+  const { notices = [] } = await app.status();
+  const { heapUsed, rss } = process.memoryUsage();
+  const { user, system } = process.cpuUsage();
+  const [heap, resident, processor] = [heapUsed / MIB, rss / MIB, (user + system) / 1e6].map(Math.round);
+  const phase = notices.find(({ code }) => code === 'backfilling')?.detail ?? 'it stores the first values';
+  console.error(
+    `${Math.round(process.uptime())} s, processor ${processor} s, heap ${heap} MiB, resident ${resident} MiB: ${phase}`,
+  );
 }
 
 await app.start();
+const progress = side === 'memory' ? setInterval(showProgress, PROGRESS_EVERY_MS) : undefined;
 await publish(app, 'numbers', eventsPerKey * keys, (at) => ({ type: 'n', partitionkey: `key-${at % keys}`, data: 1 }));
 await app.catchUp('totals');
 console.log(JSON.stringify(await { cost, live, memory }[side]()));
+clearInterval(progress);
 await app.stop();
