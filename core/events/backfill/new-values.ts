@@ -56,11 +56,22 @@ export class NewValues {
    * @param fromMs  keys without a new value stay, and so do the windows that begin before this time
    */
   *differences(read: ReadStore, tables: readonly string[], fromMs: number | null): Generator<Difference | null> {
-    for (const name of pagesOf('', (from) => this.#table.names(from, PAGE)))
-      yield name.startsWith('k') ? this.#ofKey(read, name) : this.#ofWindow(read, name);
+    for (const names of pagesOf('', (from) => this.#table.names(from, PAGE)))
+      for (const name of names) yield name.startsWith('k') ? this.#ofKey(read, name) : this.#ofWindow(read, name);
     for (const { from: first, before } of tables.flatMap(keyRangesOf))
-      for (const key of pagesOf(first, (from) => read((records) => records.keyNames({ from, before, limit: PAGE }))))
-        yield* this.#leftOver(read, key, fromMs);
+      for (const keys of pagesOf(first, (from) => read((records) => records.keyNames({ from, before, limit: PAGE })))) {
+        const isKept = this.#testerFrom(`k${keys[0]}`, keys.length);
+        for (const key of keys) {
+          yield fromMs === null && !isKept(`k${key}`) ? this.#deletionOf(read, key) : null;
+          yield* this.#leftWindows(read, key, fromMs);
+        }
+      }
+  }
+
+  /** Tells whether an entry exists. One page of names usually has the next ones, which saves reading their values from disk. */
+  #testerFrom(first: string, count: number): (name: string) => boolean {
+    const near = new Set(this.#table.names(first, count));
+    return (name) => near.has(name) || this.#table.peek(name) !== undefined;
   }
 
   #ofKey(read: ReadStore, name: string): Difference | null {
@@ -78,17 +89,22 @@ export class NewValues {
     return stored === text ? null : { key, change: { type: 'window', name, text }, isOfValue: true };
   }
 
-  /** Deletes what the key has stored, and the new code has not produced. */
-  *#leftOver(read: ReadStore, key: string, fromMs: number | null): Generator<Difference | null> {
-    const isGone =
-      fromMs === null && this.#table.peek(`k${key}`) === undefined && read((records) => records.key(key)) !== null;
-    yield isGone ? { key, change: { type: 'replace', text: null }, isOfValue: true } : null;
+  #deletionOf(read: ReadStore, key: string): Difference | null {
+    const isStored = read((records) => records.key(key)) !== null;
+    return isStored ? { key, change: { type: 'replace', text: null }, isOfValue: true } : null;
+  }
+
+  /** Deletes the windows that the key has stored, and the new code has not produced. */
+  *#leftWindows(read: ReadStore, key: string, fromMs: number | null): Generator<Difference | null> {
     const windowsFrom = (from: string) =>
       read((records) => new StoredEntries(records, key).names({ from, limit: PAGE }));
     // A window's name begins with its start.
-    for (const name of pagesOf(fromMs === null ? '' : isoTime(fromMs), windowsFrom)) {
-      const isKept = this.#table.peek(windowNameOf(key, name)) !== undefined;
-      yield isKept ? null : { key, change: { type: 'window', name, text: null }, isOfValue: true };
+    for (const names of pagesOf(fromMs === null ? '' : isoTime(fromMs), windowsFrom)) {
+      const isKept = this.#testerFrom(windowNameOf(key, names[0] as string), names.length);
+      for (const name of names) {
+        const change = { type: 'window', name, text: null } as const;
+        yield isKept(windowNameOf(key, name)) ? null : { key, change, isOfValue: true };
+      }
     }
   }
 }
@@ -97,10 +113,11 @@ function windowNameOf(key: string, window: string): string {
   return `w${JSON.stringify(key)}${window}`;
 }
 
-function* pagesOf(first: string, pageFrom: (from: string) => readonly string[]): Generator<string> {
+/** None of them is empty. */
+function* pagesOf(first: string, pageFrom: (from: string) => readonly string[]): Generator<readonly string[]> {
   for (let from = first; ; ) {
     const names = pageFrom(from);
-    yield* names;
+    if (names.length > 0) yield names;
     if (names.length < PAGE) return;
     from = `${names.at(-1)}\0`;
   }
