@@ -20,6 +20,7 @@ const ROWS: Readonly<Record<keyof Figures, readonly [title: string, aim: string]
   beside: ['the same during a backfill, before its switch, p99, ms', 'aim: 50'],
   samples: ['live events in that figure', ''],
   longest: ['the longest wait of a live event, which is for the switch, ms', 'aim: 5,000'],
+  after: ['the ten seconds after the switch, in which the copies on disk are saved, p99, ms', ''],
   seconds: [`a backfill in a heap of ${HEAP_MIB} MiB, s`, 'floor: it ends'],
   heap: ['the most heap in use meanwhile, MiB', ''],
 };

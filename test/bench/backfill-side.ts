@@ -7,11 +7,12 @@ import { definePipeline } from 'threadkeeper/streams';
 import { publish } from './streams/backlogs.ts';
 
 export type Side = 'cost' | 'live' | 'memory';
-export type Figures = Partial<
-  Record<'backfill' | 'reprocess' | 'ratio' | 'alone' | 'beside' | 'samples' | 'longest' | 'seconds' | 'heap', number>
->;
+type Delay = 'alone' | 'beside' | 'samples' | 'longest' | 'after';
+export type Figures = Partial<Record<'backfill' | 'reprocess' | 'ratio' | Delay | 'seconds' | 'heap', number>>;
 
 const LIVE_EVERY_MS = 10;
+/** The copies on disk are saved up to five seconds after a change, and a save of all keys takes some more. */
+const SAVES_MS = 10_000;
 const PROGRESS_EVERY_MS = 10_000;
 const MIB = 2 ** 20;
 const side = process.argv[2] as Side;
@@ -44,9 +45,11 @@ async function reprocess(): Promise<void> {
   await checkLastKey();
 }
 
+/** With the saves that it causes, which would otherwise count for the next work. */
 async function processorMsOf(work: () => Promise<void>): Promise<number> {
   const before = process.cpuUsage();
   await work();
+  await pause(SAVES_MS);
   const { user, system } = process.cpuUsage(before);
   return (user + system) / 1000;
 }
@@ -55,6 +58,7 @@ async function processorMsOf(work: () => Promise<void>): Promise<number> {
 async function cost(): Promise<Figures> {
   await backfill();
   await reprocess();
+  await pause(SAVES_MS);
   const [ofBackfill, ofReprocess] = [await processorMsOf(backfill), await processorMsOf(reprocess)];
   return { backfill: ofBackfill, reprocess: ofReprocess, ratio: (100 * ofBackfill) / ofReprocess };
 }
@@ -90,6 +94,7 @@ function percentileOf(trips: readonly Trip[], share: number): number {
 /** The event that waits longest is the first one that has met the switch. */
 async function live(): Promise<Figures> {
   await tripsDuring(backfill);
+  const after = await tripsDuring(() => pause(SAVES_MS));
   const alone = await tripsDuring(() => pause(3000));
   const trips = await tripsDuring(backfill);
   const longest = percentileOf(trips, 1);
@@ -97,7 +102,8 @@ async function live(): Promise<Figures> {
     0,
     trips.findIndex(({ waitMs }) => waitMs === longest),
   );
-  return { alone: percentileOf(alone, 0.99), beside: percentileOf(before, 0.99), samples: before.length, longest };
+  const p99 = (some: readonly Trip[]): number => percentileOf(some, 0.99);
+  return { alone: p99(alone), beside: p99(before), samples: before.length, longest, after: p99(after) };
 }
 
 async function memory(): Promise<Figures> {
