@@ -34,8 +34,8 @@ import type { LiveDefinition } from './live.ts';
 import type { Plan } from './plan.ts';
 import { ShadowCalls } from './shadow-calls.ts';
 
-/** No transaction has to hold a batch, but its end is one piece of work, which the host waits for. */
-const CHANGES_MAX = 4000;
+/** No transaction has to hold a batch, but its end is one piece of work, which the host and live events wait for. */
+const CHANGES_MAX = 1000;
 /** The definition has said at its start what there is to say of these steps. */
 const SILENT = { info() {}, warn() {} };
 
