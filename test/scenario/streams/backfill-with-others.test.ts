@@ -1,8 +1,10 @@
 /** A backfill beside the other features, above all those that hide events from it. */
 
+import { firstInputsPath } from '../../../core/events/backfill/first-inputs.ts';
 import type { Plugin } from '../../../core/hooks/index.ts';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
+import { eventually } from '../../support/eventually.ts';
 import { findFreePorts } from '../../support/free-ports.ts';
 import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -41,6 +43,13 @@ async function removeFirstEvent(app: Runtime): Promise<void> {
   await (await (await app.eventLog()).openTopic('numbers')).partition(0).removeBefore(1);
 }
 
+/** A status has the inputs noted, which otherwise takes up to ten seconds. */
+async function untilInputsAreNoted(app: Runtime): Promise<void> {
+  await app.status();
+  const client = await app.client();
+  await eventually(async () => (await client.exists(firstInputsPath('p'))) !== null);
+}
+
 /** @returns its address */
 async function startBroker(): Promise<string> {
   const [kafkaPort = 0] = await findFreePorts(1);
@@ -68,6 +77,27 @@ for (const [name, build] of Object.entries({ separate: totals, merged: merging }
     const redriven = (pipeline: string, value: number) => ({ ...at(2, 'a', value), redrivefor: `numbers/${pipeline}` });
     await feed(app, at(1, 'a', 1), redriven('other', 2), redriven('p', 4));
     assert.equal([(await app.backfill('p')).changed, Object.values(await valuesOf(app, 'p'))], [0, [5]]);
+  });
+}
+
+for (const [name, build] of Object.entries({ separate: totals, merged: merging })) {
+  t(`with ${name} partitions, a topic that was created again lacks the earlier events, until a reprocess`, async () => {
+    let app = await site.deploy(build(1));
+    await feed(app, at(1, 'a', 1), at(2, 'b', 2));
+    await untilInputsAreNoted(app);
+    app = await site.deploy(build(1), { pipelines: [], topics: {} });
+    await (await app.eventLog()).deleteTopic('numbers');
+    app = await site.deploy(build(1));
+    await feed(app, at(3, 'a', 4));
+    await untilInputsAreNoted(app);
+    const before = await valuesOf(app, 'p');
+    await assert.rejects(app.backfill('p'), /the state of step scan has events from before/);
+    assert.equal(await valuesOf(app, 'p'), before);
+    await app.reprocess('p');
+    await app.catchUp('p');
+    app = await site.deploy(build(10));
+    await app.backfill('p');
+    assert.equal(Object.values(await valuesOf(app, 'p')), [40]);
   });
 }
 
@@ -102,6 +132,7 @@ for (const isCut of [false, true]) {
     const common = { ensemble, topics: { numbers: { partitions: 1 } } };
     let app = await site.deploy(totals(1), common);
     for (const value of [1, 2]) await feed(app, at(value, 'a', value));
+    await untilInputsAreNoted(app);
     if (isCut) await removeFirstEvent(app);
     const move = ['events', 'move', '--all', '--to', `kafka://${brokers}`, '--client-port', `${app.clientPorts[0]}`];
     assert.is((await typeCommand(move)).exitCode, 0);

@@ -1,5 +1,6 @@
 /** Starts backfills, and shows them in `status`: those that run, those that a crash has interrupted, and those that a deploy calls for. */
 
+import { inputsIn, tablesIn } from '../../../../core/events/backfill/branch.ts';
 import type { BackfillReport } from '../../../../core/events/backfill/report.ts';
 import { lackedPast, type StepNotes, unfinishedTables } from '../../../../core/events/backfill/step-notes.ts';
 import type { FollowNotices, Remark } from '../../../../core/events/notices/remarks.ts';
@@ -18,11 +19,16 @@ export class Backfills {
   readonly #ends = new Map<string, Promise<unknown>>();
   /** By stored name: the removal of the stores that a crash has left. None rejects. */
   readonly #cleanups = new Map<string, Promise<void>>();
+  /** The inputs that this process has noted, as JSON. */
+  readonly #noted = new Set<string>();
 
   constructor(running: RunningPipelines, follow: FollowNotices) {
     this.#running = running;
     running.backfillSignsOf = (pipeline) => this.#signsOf(pipeline);
-    const measure = () => Promise.all(this.#definitions().map(({ config }) => this.#cleanUp(config.storedName)));
+    const measure = () => {
+      for (const { config } of this.#definitions()) this.#noteInputs(config);
+      return Promise.all(this.#definitions().map(({ config }) => this.#cleanUp(config.storedName)));
+    };
     follow({ list: () => this.#remarks(), measure });
   }
 
@@ -71,6 +77,20 @@ export class Backfills {
     const states = recipeOf && this.#running.byName.get(pipeline)?.stages.sink?.states?.ready().values();
     const partitions = [...(states ?? [])].flatMap(({ tables }) => notesIn(() => tables[0]?.peek(DEFINITION_ENTRY)));
     return recipeOf === undefined || partitions.length === 0 ? null : { pipeline, graph: recipeOf().graph, partitions };
+  }
+
+  /** No status waits for it. After a failure, the next measurement tries again. */
+  #noteInputs({ name, storedName }: { readonly name: string; readonly storedName: string }): void {
+    const { services, byName } = this.#running;
+    const steps = (byName.get(name)?.handled ?? 0) > 0 ? recipeIn(this.#running, name)?.().graph.steps : undefined;
+    if (steps === undefined || tablesIn(steps).length === 0) return;
+    const inputs = { storedName, round: services.rounds.of(storedName) ?? '', topics: inputsIn(steps) };
+    const key = JSON.stringify(inputs);
+    if (this.#noted.has(key)) return;
+    this.#noted.add(key);
+    import('./note-inputs.ts')
+      .then(({ noteInputs }) => noteInputs(inputs, services))
+      .catch(() => this.#noted.delete(key));
   }
 
   #cleanUp(storedName: string): Promise<void> {

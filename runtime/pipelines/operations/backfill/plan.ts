@@ -1,6 +1,7 @@
 /** Gathers the facts for the rules in core/events/backfill, and finds out what a backfill will do. It changes nothing. */
 
 import { type Branch, branchOf, inputsIn, isTotal, tablesIn } from '../../../../core/events/backfill/branch.ts';
+import { firstInputsIn, firstInputsPath, isReplaced } from '../../../../core/events/backfill/first-inputs.ts';
 import { type InputFacts, isAddedAfter, refusalOf, removalOf } from '../../../../core/events/backfill/refusals.ts';
 import type { BackfillOptions, BackfillReport } from '../../../../core/events/backfill/report.ts';
 import { addedInAll } from '../../../../core/events/backfill/step-notes.ts';
@@ -87,11 +88,8 @@ function reportOf(pipeline: string, branch: Branch, inputs: readonly Input[], cu
   };
 }
 
-async function inputOf(
-  { services, recipe, config }: LiveDefinition,
-  name: string,
-  signal: AbortSignal,
-): Promise<Input> {
+async function inputOf(live: LiveDefinition, name: string, signal: AbortSignal): Promise<Input> {
+  const { services, recipe, config } = live;
   const topic = services.topics.named(name);
   const bounds = boundsOf(topic);
   const { topicId, ends } = await bounds.extent(signal);
@@ -99,21 +97,7 @@ async function inputOf(
   const startOf = async (at: number) => Math.max(await bounds.startOf(at, signal), skipped.offsets[at] ?? 0);
   const start = { topic: name, topicId, offsets: await Promise.all(ends.map((_, at) => startOf(at))) };
   const cleanup = await topic.propagator.rewind?.cleanup?.();
-  const cutMs = cutMsIn(jsonIn((await services.znodes.read(cutCopyPath(topicId)))?.data ?? null));
-  const isCut = (offset: number, partition: number): boolean => offset !== (skipped.offsets[partition] ?? 0);
-  const firstOf = async (offset: number, partition: number) => ({
-    isCut: isCut(offset, partition),
-    storedMs: await oldestMs(topic, { partition, offset }, signal),
-  });
-  const isCompact = cleanup?.policy === 'compact';
-  const removal = removalOf(
-    await Promise.all(!isCompact && start.offsets.some(isCut) ? start.offsets.map(firstOf) : []),
-    {
-      nowMs: services.seams.clock.now(),
-      retentionMs: cleanup?.retentionMs ?? 0,
-      cutMs: isCompact ? -Infinity : Math.max(cutMs, skipped.beforeMs),
-    },
-  );
+  const removal = await removalIn(live, { start, skipped, cleanup }, signal);
   const { growths = [], warnings = [] } = recipe.isMerged ? {} : await growthsAfter(start, services);
   const erased = `topic ${name} is on Kafka, where an erase removes no events. Keys that you have erased come back: erase them again`;
   return {
@@ -125,6 +109,35 @@ async function inputOf(
     offsets: ends.reduce((sum, end, partition) => sum + Math.max(0, end - (start.offsets[partition] ?? 0)), 0),
     warnings: [...warnings, ...(topic.propagator.external === undefined ? [] : [erased])],
   };
+}
+
+interface StoredEvents {
+  readonly start: InputPosition;
+  readonly skipped: ReturnType<typeof skippedIn>;
+  readonly cleanup: { readonly policy: string; readonly retentionMs?: number | null } | null | undefined;
+}
+
+/** Events may be gone through retention, through that of a move's source, or with a topic that this one has replaced. */
+async function removalIn(
+  { services, config: { storedName } }: LiveDefinition,
+  { start: { topic, topicId, offsets }, skipped, cleanup }: StoredEvents,
+  signal: AbortSignal,
+) {
+  const read = async (path: string) => jsonIn((await services.znodes.read(path))?.data ?? null);
+  const noted = firstInputsIn(await read(firstInputsPath(storedName)));
+  const isOther = isReplaced(noted, { round: services.rounds.of(storedName) ?? '', topic, id: topicId });
+  const isCompact = cleanup?.policy === 'compact';
+  const isCut = (offset: number, partition: number): boolean =>
+    isOther || (!isCompact && offset !== (skipped.offsets[partition] ?? 0));
+  const firstOf = async (offset: number, partition: number) => ({
+    isCut: isCut(offset, partition),
+    storedMs: await oldestMs(services.topics.named(topic), { partition, offset }, signal),
+  });
+  return removalOf(await Promise.all(offsets.some(isCut) ? offsets.map(firstOf) : []), {
+    nowMs: services.seams.clock.now(),
+    retentionMs: cleanup?.retentionMs ?? 0,
+    cutMs: isCompact ? -Infinity : Math.max(cutMsIn(await read(cutCopyPath(topicId))), skipped.beforeMs),
+  });
 }
 
 /**
