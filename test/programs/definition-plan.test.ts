@@ -45,7 +45,10 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
     ]);
     assert.match(lines.join('\n'), /warning: pipeline site: table site\/now begins empty.*backfill site\/now"/);
     assert.match(lines.join('\n'), /step daily continues.*backfill" for a table after it, or else .*reprocess"/);
-    assert.not.match(await plan('--json'), /pipelineSteps|operator|\.merged/);
+    assert.not.match(await plan('--json'), /pipelineSteps|operator|\.merged|holds it/);
+    const withSecondScan = BEFORE.replace(/}$/, "hits.scan((n) => n + 2, 0).keep({ name: 'twice' }); }");
+    project.write({ 'site.mjs': definitionText('site', withSecondScan) });
+    assert.match(await plan(), /this change holds it: its scan steps have changed.*{ name: 'scan' }/);
   } finally {
     await running.kill9();
     project.remove();
