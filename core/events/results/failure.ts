@@ -201,12 +201,16 @@ function stackOf(error: Error): string {
   for (const known of found) {
     for (const next of causesOf(known)) if (found.size < ERRORS_MAX) found.add(next);
   }
-  const shown = [...found].filter((one) => !(hasStackOfCause(one) && found.has(one.cause)));
+  const shown = [...found].filter((one) => !(onlyRepeatsCause(one) && found.has(one.cause)));
   // Errors that are each other's causes would all be left out.
   return [...new Set((shown.length === 0 ? [error] : shown).map(textOf))].join('\nCaused by: ');
 }
 
-/** A wrapper may have taken the stack of its cause. Then only the cause is shown, because it has the right name. */
+/** A `DefinitionStepError` adds nothing to its cause's stack, so only the cause is shown. Your own wrappers keep their names. */
+function onlyRepeatsCause(error: unknown): error is Error {
+  return hasStackOfCause(error) && error.name === 'Error' && 'step' in error;
+}
+
 function hasStackOfCause(error: unknown): error is Error {
   return isError(error) && isError(error.cause) && Boolean(error.stack) && error.stack === error.cause.stack;
 }
@@ -240,7 +244,8 @@ function ownStack(error: Error): string {
   const lacksMessage = /^AggregateError( \[\w+\])?(: )?(\n|$)/.test(stack);
   if (lacksMessage) return stack.replace(/^.*/, () => headlineOf(error));
   // A plain error with another name in its stack has taken that stack from the error that it reports.
-  return name === 'Error' || stack.startsWith(name) ? stack : stack.replace(/^[\w$]*/, () => name);
+  const isReport = name === 'Error' && !hasStackOfCause(error);
+  return isReport || stack.startsWith(name) ? stack : stack.replace(/^[\w$]*/, () => name);
 }
 
 const delay = (otherwise: number) => number({ min: 0, max: 2 ** 31 - 1, whole: true, otherwise });

@@ -122,6 +122,15 @@ poison('a failure includes the stacks of its error and the causes', () => {
   assert.is(stack.match(/^ {4}at .*poison\.test\.[jt]s/gm)?.length, 3);
 });
 
+poison('a wrapper that has taken the stack of its cause keeps its name, and still names the cause', () => {
+  for (const Wrapper of [NonRetryableError, Error]) {
+    const cause = new TypeError('no disk');
+    const { stack = '' } = failureOf(Object.assign(new Wrapper('not billed', { cause }), { stack: cause.stack }));
+    const heads = stack.split('\n').filter((line) => !line.startsWith('    at '));
+    assert.equal(heads, [`${Wrapper.name}: no disk`, 'Caused by: TypeError: no disk']);
+  }
+});
+
 poison('a stack is bounded, however many causes there are and however long they are', () => {
   const circle = new Error('x'.repeat(100_000));
   circle.cause = new Error('other', { cause: circle });
