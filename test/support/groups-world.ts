@@ -56,6 +56,7 @@ export class GroupsWorld {
         seams,
         signal,
       },
+      definitionsOf: () => null,
       cluster: { brokers: () => [1, 2].map((id) => ({ id, host: 'here', port: 9091 + id })) },
       pendingOffsets: async (group) => this.pending.get(group) ?? [],
       topics: {

@@ -44,6 +44,7 @@ export async function openKafka(options: OpenKafkaOptions): Promise<KafkaControl
     topics,
     cluster: { brokers: (client) => controller.brokers(client) },
     pendingOffsets: (group) => coordinator.pendingOffsets(group),
+    definitionsOf: (topic) => eventLog.upkeep.definitionsOf(topic),
   });
   await groups.restore(members);
   const controller: KafkaController = new KafkaController({

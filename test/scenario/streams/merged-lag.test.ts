@@ -105,4 +105,31 @@ t(
   },
 );
 
+t('a definition that you have removed is no group, so a script can delete all that are listed', async () => {
+  const directory = makeTemporaryDirectory('merged-lag');
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const options = { cwd: directory.path, config: { strict: false, ensemble: { kafkaPort, replicas: 1 } }, log() {} };
+  let app = defineApp({ ...options, handlers: [totals] });
+  const kept = definePipeline('kept', (from) => from('more').to('copies'));
+  const admin = new Kafka({ brokers: [`127.0.0.1:${kafkaPort}`], logLevel: logLevel.NOTHING }).admin();
+  const isListed = async () => (await admin.listGroups()).groups.some(({ groupId }) => groupId === 'totals');
+  try {
+    await app.publish('more', at(1, 'a', 1));
+    await admin.connect();
+    await eventually(isListed);
+    await admin.disconnect();
+    await app.stop();
+
+    app = defineApp({ ...options, handlers: [kept] });
+    await app.start();
+    await app.catchUp('kept');
+    await admin.connect();
+    assert.is(await isListed(), false);
+  } finally {
+    await admin.disconnect();
+    await app.stop();
+    directory.remove();
+  }
+});
+
 t.run();

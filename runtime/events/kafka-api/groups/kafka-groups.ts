@@ -5,6 +5,7 @@ import type { SavedGroup } from '../../../../core/events/kafka/groups/saved-grou
 import type { PendingOffset } from '../../../../core/events/kafka/transactions/transactional-producer.ts';
 import type { ApiHandlers } from '../../shared/api-handlers.ts';
 import type { Topics } from '../../topics/admin/cluster-view.ts';
+import type { DefinitionsOf } from '../../topics/disk/unread-inputs.ts';
 import type { GroupServices } from '../../topics/event-log.ts';
 import { KnownTopics } from '../../topics/groups/known-topics.ts';
 import type { PlanOffsets } from '../../topics/transactions/transaction-coordinator.ts';
@@ -23,6 +24,7 @@ interface KafkaGroupsOptions extends Pick<GroupParts, 'pendingOffsets' | 'cluste
   /** The event log's group services. */
   readonly services: GroupServices;
   readonly topics: Pick<Topics, 'topicViews' | 'revision'>;
+  readonly definitionsOf: DefinitionsOf;
 }
 
 export class KafkaGroups implements GroupsOfTransactions {
@@ -48,7 +50,7 @@ export class KafkaGroups implements GroupsOfTransactions {
       coordinator,
       budget: this.#budget,
       saved: this.#saved,
-      merges: () => readMergeGroups(services.znodes, known),
+      merges: () => readMergeGroups(services.znodes, known, options.definitionsOf),
       topics: known,
       cluster,
       seams,

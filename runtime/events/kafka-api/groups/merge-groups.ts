@@ -7,13 +7,18 @@ import { mergePositionIn, unsettledIn } from '../../../../core/events/groups/mer
 import { type TopicPartition, topicPartition } from '../../../../core/events/kafka/groups/topic-partition.ts';
 import { readCheckpoints } from '../../shared/checkpoints.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
+import type { DefinitionsOf } from '../../topics/disk/unread-inputs.ts';
 import type { KnownTopics } from '../../topics/groups/known-topics.ts';
 
 /** By group. */
 export type MergeGroups = ReadonlyMap<string, ReadonlyMap<TopicPartition, { readonly offset: number }>>;
 
-/** Only inputs on this event log count. */
-export async function readMergeGroups(znodes: EventZnodes, topics: KnownTopics): Promise<MergeGroups> {
+/** Only inputs on this event log count. A removed definition leaves its checkpoint, but must not leave a group that nobody can delete. */
+export async function readMergeGroups(
+  znodes: EventZnodes,
+  topics: KnownTopics,
+  definitionsOf: DefinitionsOf,
+): Promise<MergeGroups> {
   const inputsOf = (checkpoint: unknown) => mergePositionIn(checkpoint).merged.map(({ topic }) => topic);
   const checkpoints = await readCheckpoints(znodes);
   await topics.refresh([...checkpoints.values()].flatMap(inputsOf));
@@ -24,7 +29,8 @@ export async function readMergeGroups(znodes: EventZnodes, topics: KnownTopics):
   };
   return new Map(
     [...checkpoints].flatMap(([name, checkpoint]) => {
-      const offsets = new Map(inputsOf(checkpoint).flatMap((topic) => offsetsIn(checkpoint, topic)));
+      const inputs = inputsOf(checkpoint).filter((topic) => definitionsOf(topic)?.includes(name) ?? true);
+      const offsets = new Map(inputs.flatMap((topic) => offsetsIn(checkpoint, topic)));
       return offsets.size > 0 ? [[name, offsets] as const] : [];
     }),
   );

@@ -48,6 +48,7 @@ export type ReadersOf = (
 
 export class Upkeep {
   readonly disk: Disks | null;
+  definitionsOf: DefinitionsOf = () => null;
   readonly #options: UpkeepOptions;
   readonly #changeLogs = new WeakSet<TopicLog>();
   readonly #purposes = new WeakMap<TopicLog, StepContext['purpose']>();
@@ -62,6 +63,7 @@ export class Upkeep {
   }
 
   start(readersOf: ReadersOf, definitionsOf: DefinitionsOf = () => []): void {
+    this.definitionsOf = definitionsOf;
     this.#unread = new UnreadInputs({ ...this.#options, definitionsOf, onChange: sendRules });
     this.#options.topics.forEach(sendRules);
     periodicChecks.add(TICK_MS, () => this.#tick(readersOf), this.#options.signal);
