@@ -107,7 +107,7 @@ export const CLAIMS: readonly Claim[] = [
   },
   { work: "[your server's p99] while 10,000 jobs run, ms", part: 'host', row: 'the same in a drain', better: 'lower' },
   {
-    work: '[ms to empty a queue] of 10,000 jobs',
+    work: '[ms to cancel] 10,000 waiting jobs',
     part: 'host',
     row: 'emptying the rest of the backlog, ms',
     better: 'lower',
