@@ -84,8 +84,7 @@ t('the better figure of each row is bold, and no other', () => {
   }
 });
 
-t('if the README names a run of headline, all its rows are from that command, commit and machine', () => {
-  if (!performance.includes('`npm run bench -- headline`')) return;
+t('all rows are from the run of headline that the README names, with one commit and one machine', () => {
   const [, commit, processor] = /measured commit ([0-9a-f]{8,}) on (.*?) with Node\.js/.exec(performance) ?? [];
   const origins = claims.map((claim) => /, as a part of `headline`\n\n(.*)/.exec(recordOf(claim))?.[1]);
   const [origin, ...others] = new Set(origins);
