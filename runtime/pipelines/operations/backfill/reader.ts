@@ -8,7 +8,7 @@ import type { LiveDefinition } from './live.ts';
 import type { Plan } from './plan.ts';
 
 /** Taking a batch from the merge is one piece of work, which the host waits for. */
-const BATCH_EVENTS = 2048;
+const BATCH_EVENTS = 512;
 
 export class Reader {
   readonly #starts: readonly InputPosition[];

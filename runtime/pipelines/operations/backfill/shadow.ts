@@ -35,7 +35,7 @@ import type { Plan } from './plan.ts';
 import { ShadowCalls } from './shadow-calls.ts';
 
 /** No transaction has to hold a batch, but its end is one piece of work, which the host and live events wait for. */
-const CHANGES_MAX = 1000;
+const CHANGES_MAX = 250;
 /** The definition has said at its start what there is to say of these steps. */
 const SILENT = { info() {}, warn() {} };
 
