@@ -69,8 +69,11 @@ export const GROWTH_OPERATIONS: StepKinds = {
   'split-log': stepKind({
     type: 'operation',
     pick: () => ({}),
-    play: inTurn(async (_, world) => {
-      if (!isOnLog(world.site.release)) await runCommand(world, ['events', 'move', '--all', '--split']);
+    play: inTurn(async (_, world, operator) => {
+      if (isOnLog(world.site.release)) return;
+      operator.isMoving = true;
+      await runCommand(world, ['events', 'move', '--all', '--split']);
+      operator.isMoving = false;
     }),
   }),
 };

@@ -15,7 +15,7 @@ export class Operator {
   readonly backups: Backup[] = [];
   backupCount = 0;
   restoreCount = 0;
-  /** From a move's first command until its abort, or the restart on the new side. */
+  /** From a move's first command until its abort, or the restart on the new side. A split is a move too. */
   isMoving = false;
   hasGrown = false;
   #last: Promise<unknown> = Promise.resolve();
