@@ -5,41 +5,18 @@ import { useState } from 'preact/hooks';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import { BackfillDialog, BackfillStatus, isBackfilling } from './backfill.js';
 import { WindowsChart } from './chart.js';
-import { Icon } from './icons.js';
 import { columnsOf, fieldsOfValue, Values } from './kept-values.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
 import { useSettled } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
+import { tableNameOf } from './table-links.js';
 import { boundText, countText, Field, Instant, Pending } from './widgets.js';
 
 const KEYS_SHOWN = 10;
 const WINDOWS_SHOWN = 100;
-const LINKS_SHOWN = 12;
 
 type Params = ViewProps['params'];
-
-/** For the opening view. */
-export function TableLinks({ pipelines }: { readonly pipelines: readonly PipelineCard[] }): JSX.Element | null {
-  const all = pipelines.flatMap(({ name, tables = [] }) => tables.map((table) => ({ name, table })));
-  if (all.length === 0) return null;
-  return (
-    <section class="card table-links" aria-label="Links to tables">
-      <b>Live tables</b>
-      {all.slice(0, LINKS_SHOWN).map(({ name, table }) => (
-        <a key={tableNameOf(name, table)} href={linkTo('pipelines', { name, table: table.name })}>
-          <Icon name={table.hasHistory ? 'history' : 'table'} />
-          {tableNameOf(name, table)}
-        </a>
-      ))}
-      {all.length > LINKS_SHOWN && <span class="quiet">and {all.length - LINKS_SHOWN} more</span>}
-    </section>
-  );
-}
-
-function tableNameOf(pipeline: string, { name }: { readonly name: string }): string {
-  return name === '' ? pipeline : `${pipeline}/${name}`;
-}
 
 interface KeptTablesProps extends Pick<ViewProps, 'params' | 'refresh'> {
   readonly pipeline: PipelineCard;

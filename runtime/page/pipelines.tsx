@@ -16,12 +16,12 @@ import {
   workingPipelines,
 } from './health.js';
 import { Icon } from './icons.js';
-import { TableLinks } from './kept-tables.js';
 import { Notices } from './notices.js';
 import { type PipelineRow, PipelineTable } from './pipeline-table.js';
 import { linkTo, type ViewProps } from './route.js';
 import { useOverviews } from './run-phases.js';
 import { HeldRuns, RunsTable } from './run-summary.js';
+import { TableLinks } from './table-links.js';
 import { Badge, Count, countText, durationText, Heading, Loading, rateText, Table } from './widgets.js';
 
 const FINDINGS_MAX = 8;
