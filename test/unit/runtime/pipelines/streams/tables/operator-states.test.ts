@@ -48,6 +48,7 @@ class Play {
   readonly #directory: string;
   #log: { readonly offset: number; readonly event: CloudEvent }[] = [];
   #end = 0;
+  #compactedTo = 0;
   #model = new Map<string, string>();
   #staged: { readonly tables: StagedTables; readonly events: readonly CloudEvent[] }[] = [];
   #timer: (() => void) | null = null;
@@ -213,9 +214,12 @@ class Play {
       harmFile(nodeFileSystem, path, { harm, prng: unchecked({ below: (n: number) => this.#below(n) }) });
   }
 
-  /** As after a restore of a backup. Later events take the same offsets. */
+  /**
+   * Later events take the same offsets. It keeps what a compaction has relied on: without the records that have replaced the removed ones,
+   * the log would describe a state that has never existed.
+   */
   #loseEnd(): void {
-    this.#end = Math.max(0, this.#end - this.#below(30));
+    this.#end = Math.max(this.#compactedTo, this.#end - this.#below(30));
     this.#log = this.#log.filter(({ offset }) => offset < this.#end);
   }
 
@@ -223,6 +227,7 @@ class Play {
     const changes = this.#log.flatMap(({ event }) => readStateEvent(event) ?? []).filter(() => this.#below(20) === 0);
     this.#append(changes.map((one) => unchecked(stateEvent({ ...one, value: undefined }, `other-${this.#chance()}`))));
     if (!compacts) return;
+    this.#compactedTo = this.#end;
     const last = new Map(this.#log.map((one) => [one.event.partitionkey, one]));
     this.#log = this.#log.filter((one) => last.get(one.event.partitionkey) === one && one.event.data !== undefined);
   }
