@@ -96,7 +96,8 @@ class Play {
     const end = this.#end;
     for (let from = offset < 0 ? Math.max(0, end + offset) : offset; from < end; from += 40) {
       const next = Math.min(end, from + 40);
-      const events = this.#log.filter((one) => one.offset >= from && one.offset < next);
+      // A table keeps the values that it restores, and an operator changes them in place.
+      const events = structuredClone(this.#log.filter((one) => one.offset >= from && one.offset < next));
       yield { events, next, end, isGapless: events.length === next - from };
     }
   }
