@@ -21,8 +21,7 @@ const OFFSETS_ONLY: GroupKind = { type: 'classic', protocolType: CONSUMER_PROTOC
 const MERGING = { ...OFFSETS_ONLY, state: 'Stable' };
 
 export function groupAdminHandlers(parts: GroupParts): ApiHandlers {
-  const { coordinator, offsets, topics, saved, merges, budget, cluster } = parts;
-  const exists = async (groupId: string): Promise<boolean> => saved.kinds.has(groupId) || (await offsets.has(groupId));
+  const { coordinator, offsets, topics, saved, merges, cluster } = parts;
   const emptyGroup = (groupId: string) => ({ ...(saved.kinds.get(groupId) ?? OFFSETS_ONLY), state: 'Empty' });
   return {
     async listGroups({ statesFilter, typesFilter }, { context }) {
@@ -49,7 +48,7 @@ export function groupAdminHandlers(parts: GroupParts): ApiHandlers {
         if (members !== null) return { ...members.describe(), groupId, authorizedOperations };
         const none = { groupId, protocolData: '', members: [] };
         const { protocolType } = emptyGroup(groupId);
-        if (await exists(groupId)) return { ...none, groupState: 'Empty', protocolType, authorizedOperations };
+        if (await exists(parts, groupId)) return { ...none, groupState: 'Empty', protocolType, authorizedOperations };
         if ((await merges()).has(groupId))
           return { ...none, groupState: MERGING.state, protocolType, authorizedOperations };
         const dead = { ...none, groupState: 'Dead', protocolType: '' };
@@ -81,21 +80,27 @@ export function groupAdminHandlers(parts: GroupParts): ApiHandlers {
     },
 
     async deleteGroups({ groupsNames }) {
-      const results = groupsNames.map(async (groupId) => {
-        if (coordinator.members(groupId) !== null) return { groupId, errorCode: KafkaErrorCode.nonEmptyGroup };
-        if (!(await exists(groupId))) {
-          const isMerging = (await merges()).has(groupId);
-          return { groupId, errorCode: isMerging ? KafkaErrorCode.nonEmptyGroup : KafkaErrorCode.groupIdNotFound };
-        }
-        await offsets.removeGroup(groupId);
-        budget.releaseOffsets(groupId);
-        if (coordinator.members(groupId) === null) await saved.remove(groupId);
-        coordinator.forget(groupId);
-        return { groupId, errorCode: KafkaErrorCode.none };
-      });
+      const results = groupsNames.map(async (groupId) => ({ groupId, errorCode: await deleteGroup(parts, groupId) }));
       return { throttleTimeMs: 0, results: await Promise.all(results) };
     },
   };
+}
+
+async function exists({ saved, offsets }: GroupParts, groupId: string): Promise<boolean> {
+  return saved.kinds.has(groupId) || (await offsets.has(groupId));
+}
+
+/** @returns an error code */
+async function deleteGroup(parts: GroupParts, groupId: string): Promise<number> {
+  const { coordinator, offsets, saved, merges, budget } = parts;
+  if (coordinator.members(groupId) !== null) return KafkaErrorCode.nonEmptyGroup;
+  if (!(await exists(parts, groupId)))
+    return (await merges()).has(groupId) ? KafkaErrorCode.nonEmptyGroup : KafkaErrorCode.groupIdNotFound;
+  await offsets.removeGroup(groupId);
+  budget.releaseOffsets(groupId);
+  if (coordinator.members(groupId) === null) await saved.remove(groupId);
+  coordinator.forget(groupId);
+  return KafkaErrorCode.none;
 }
 
 function isWanted(filter: readonly string[], value: string): boolean {
