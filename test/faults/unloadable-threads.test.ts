@@ -24,7 +24,10 @@ const work = ({ data }, { attempt }) => (data === 'exit' ? process.exit(1) : att
 export const job = defineJob({ name: 'job', ...options, threads: 2, run: work });
 export const plain = defineHandler({ name: 'plain', ...options, create: () => ({ handle: (...args) => ({ reply: work(...args) }) }) });`;
 
-/** The job's threads end for lack of work, and the handler's by a crash. */
+/**
+ * The job's threads end for lack of work, and the handler's by a crash. The replica has to answer a call first: it loads the code for
+ * that up to a second after its start, and would otherwise miss the files too.
+ */
 const PROGRAM = `import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineApp } from 'threadkeeper';
@@ -36,6 +39,7 @@ const pipelines = [{ name: 'job', handler: { idleMs: 1, memoryMiB: 200 } }];
 const app = defineApp({ handlers: [job, plain], config: { pipelines } });
 const jobs = runsOf(app, job);
 await app.start();
+while ((await app.status()).replicas.length === 0) await pause(20);
 while (threads.some(({ threadId }) => threadId >= 0)) await pause(20);
 await Promise.all([once(process, 'SIGUSR2'), console.log('idle')]);
 await app.request('plain', { type: 'work', data: 'exit' }).catch(() => {});
