@@ -245,6 +245,12 @@ for (const step of ['restore', 'remove'] as const) {
   });
 }
 
+remedy('a single server as an ensemble: set one replica', ONE, async () => {
+  shop.layout = THREE;
+  await startSays(/set ensemble\.replicas \(--replicas\) to 1/);
+  shop.layout = ONE;
+});
+
 remedy('a single server as an ensemble: copy version-2 to each replica', ONE, async () => {
   shop.layout = THREE;
   await startSays(/first copy version-2 to the directory of each replica .*, and move the old one away/);

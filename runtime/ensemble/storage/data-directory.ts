@@ -132,8 +132,12 @@ function checkRoot(path: string, layout: DataDirectorySpec['layout']): void {
     throw new DataDirectoryError(path, `it holds an ensemble (replicas ${ensemble.join(', ')}), not a single server`);
   }
   if (!('single' in layout) && isSingle) {
-    const advice = `first copy version-2 to the directory of each replica (${path}/1 …), and move the old one away`;
-    throw new DataDirectoryError(path, `it holds a single server, not an ensemble: ${advice}`);
+    const stay = 'set ensemble.replicas (--replicas) to 1';
+    const grow = `first copy version-2 to the directory of each replica (${path}/1 …), and move the old one away`;
+    throw new DataDirectoryError(
+      path,
+      `it holds a single server, not an ensemble: ${stay}. For more replicas, ${grow}`,
+    );
   }
   const isOurs = isSingle || ensemble.length > 0 || names.includes('myid');
   const foreign = names.filter((name) => !OWN_NAMES.test(name) && !isUnfinishedReplica(path, name));
