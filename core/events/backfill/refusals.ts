@@ -34,6 +34,8 @@ export interface BackfillFacts {
 }
 
 const NEED_ALL_VALUES = ['window', 'sliding', 'scan', 'process', 'join', 'lookup'];
+/** They may ignore a key's later event or give it another key, so what they have passed on earlier stays in a table. */
+const LEAVE_EARLIER_VALUES = ['filter', 'flatMap', 'dedupe', 'keyBy'];
 
 /** How long you have to follow the advice of a refusal, if the earliest `from` moves with the clock. */
 const ADVICE_LASTS_MS = 3_600_000;
@@ -99,6 +101,18 @@ function ofCompaction({ branch: { graph, stored }, inputs, pipeline }: BackfillF
     return `topic ${topic} is compacted, so it lacks the earlier values that step ${step.name} needs. To compute everything from what is left, run: threadkeeper events reprocess ${pipeline}`;
   }
   return null;
+}
+
+/** No refusal, because the same step may be the correction, which has to delete values. */
+export function warningsOfCompaction({ graph, running }: Branch, inputs: readonly InputFacts[]): readonly string[] {
+  return inputs.flatMap(({ topic, isCompacted }) => {
+    const step = running.find(
+      (one) => LEAVE_EARLIER_VALUES.includes(one.kind) && inputsIn(graph.upTo([one])).includes(topic),
+    );
+    if (isCompacted === false || step === undefined) return [];
+    const cause = `topic ${topic} ${isCompacted ? 'is' : 'may be'} compacted`;
+    return `${cause}, so the tables may lose values that step ${step.name} has passed on from a key's earlier events`;
+  });
 }
 
 function ofGrowth({ inputs, pipeline }: BackfillFacts): string | null {

@@ -192,6 +192,23 @@ for (const [name, step] of Object.entries(TIMED)) {
   });
 }
 
+t('it warns where a table may have values that only the removed events of a compacted input gave', async () => {
+  const definition = defined((values) => {
+    values.map(scaled).keep({ name: 'latest' });
+    values.filter((value) => value > 1).keep({ name: 'large' });
+    values.keyBy((value) => String(value)).keep({ name: 'seen' });
+  });
+  for (const cleanup of ['compact', 'delete'] as const) {
+    await simulate(definition, { topics: { numbers: { cleanup } } });
+    await kit.publish(numbers, [at(1, 'a', 2), at(2, 'a', 1)]);
+    const warned = [];
+    for (const table of ['p/latest', 'p/large', 'p/seen'])
+      for (const text of (await kit.backfill(table, { dryRun: true })).warnings)
+        warned.push(`${table} ${/^topic numbers is compacted, .* step (\w+) /.exec(text)?.[1]}`);
+    assert.equal(warned, cleanup === 'compact' ? ['p/large filter', 'p/seen keyBy'] : []);
+  }
+});
+
 t('a compacted input may fill a table or a group, but no total of its values', async () => {
   const definition = defined((values) => {
     values.map(scaled).scan(add, 0).keep({ name: 'totals' });

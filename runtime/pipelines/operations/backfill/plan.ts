@@ -2,7 +2,13 @@
 
 import { type Branch, branchOf, inputsIn, isTotal, tablesIn } from '../../../../core/events/backfill/branch.ts';
 import { firstInputsIn, firstInputsPath, isReplaced } from '../../../../core/events/backfill/first-inputs.ts';
-import { type InputFacts, isAddedAfter, refusalOf, removalOf } from '../../../../core/events/backfill/refusals.ts';
+import {
+  type InputFacts,
+  isAddedAfter,
+  refusalOf,
+  removalOf,
+  warningsOfCompaction,
+} from '../../../../core/events/backfill/refusals.ts';
 import type { BackfillOptions, BackfillReport } from '../../../../core/events/backfill/report.ts';
 import { addedInAll } from '../../../../core/events/backfill/step-notes.ts';
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
@@ -81,6 +87,7 @@ function reportOf(pipeline: string, branch: Branch, inputs: readonly Input[], cu
     failed: 0,
     warnings: [
       ...inputs.flatMap(({ warnings }) => warnings),
+      ...warningsOfCompaction(branch, inputs),
       ...partial.map(
         ({ name }) => `step ${name} lacks the events that retention has removed, so its results are partial`,
       ),
