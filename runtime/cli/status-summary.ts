@@ -99,8 +99,10 @@ function failedOf({ work, queue }: Flow): number {
 }
 
 function remarksOf(flow: Flow): readonly string[] {
-  const { generator, generated } = flow;
-  return [...(generator === 'no generator' ? [] : [`${generated} generated`]), ...obstaclesOf(flow)];
+  const { generator, generated, steps = [] } = flow;
+  // A definition's merge is its generator, but only passes on the events of its inputs.
+  const isMerged = steps.some(({ kind, topic }) => kind === 'from' && topic !== flow.topic);
+  return [...(generator === 'no generator' || isMerged ? [] : [`${generated} generated`]), ...obstaclesOf(flow)];
 }
 
 /** The counts of the full tables that are usually 0. */

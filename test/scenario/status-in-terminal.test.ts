@@ -81,6 +81,23 @@ t('a terminal gets the summary, while --all and a pipe get all tables', async ()
   }
 });
 
+t('a definition that merges its inputs generates nothing', async () => {
+  const both = definePipeline('both', (from) => from('clicks').merge(from('orders')).keep());
+  const config: object = {
+    ensemble: { replicas: 1, clientPort: 0, inMemory: true },
+    propagator: 'log',
+    pipelines: [both],
+  };
+  const merging = await start({ config, log: () => undefined });
+  try {
+    await merging.publish('clicks', { type: 'click', partitionkey: 'ada' });
+    await merging.catchUp('both');
+    assert.match(formatSummary(await merging.status(), 100), /^both +running +1 +0 +0 +0$/m);
+  } finally {
+    await merging.close();
+  }
+});
+
 t('a name selects one pipeline with its parts, and says that others have findings', async () => {
   const { stdout } = await type('visits');
   assert.match(stdout, /^visits: healthy\n.*\nsteps of visits .*lists 1 finding of other pipelines\n$/s);
