@@ -315,6 +315,12 @@ export class Sink implements IntakeReader {
     }
   }
 
+  /** Resolves at the first change after which nothing is running or being committed, or the signal is aborted. */
+  async nextRest(signal: AbortSignal): Promise<void> {
+    await this.#loop.nextChange();
+    await this.#loop.until(() => this.#loop.isQuiet || signal.aborted);
+  }
+
   /** Resolves once no event is running or being committed, or on closing. Waiting events stay. */
   async untilHandlersFinish(): Promise<void> {
     this.#loop.quietWaits += 1;

@@ -6,6 +6,7 @@ import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { hasBacklog } from '../../keys/unhandled/stored-backlog.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import type { Sink } from '../../sink/sink.ts';
 
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 /** Another process waits a little longer for a reply, and then asks again. */
@@ -59,24 +60,56 @@ export async function untilHandled(
   running: RunningPipelines,
   pipeline: string,
   ends: Offsets,
-  { reach = 'finished', others, signal }: CatchUpOptions,
+  options: CatchUpOptions,
 ): Promise<void> {
-  for (let looks = 1; ; looks += 1) {
-    const { halted, store } = intakeOf(running, pipeline);
-    if (halted !== null) throw halted;
-    await store.reveal(null);
-    const own = await raceAbort(OWN_OFFSETS[reach](running, pipeline), signal);
-    const reached = [own, ...((await others?.(pipeline, reach)) ?? [])];
-    const isRead = Object.entries(ends).every(([partition, end]) =>
-      reached.some((one) => (one[partition] ?? 0) >= end),
-    );
-    if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return;
-    checkNotHeld(running, pipeline);
-    if (running.named(pipeline).status().state === 'paused')
-      throw new RangeError(`pipeline ${pipeline} is paused, and has events left: resume it first`);
-    signal?.throwIfAborted();
-    await running.services.seams.clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
+  const { clock } = running.services.seams;
+  const look = () => hasHandled(running, pipeline, ends, options);
+  for (let looks = 1; !(await look()); looks += 1) {
+    const sink = running.named(pipeline).stages.sink?.sink;
+    // On a virtual clock, a pause costs nothing.
+    if (looks > 1 || sink === undefined || clock.isVirtual)
+      await clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
+    else if (await holdsInFirstPause(running, sink, look)) return;
   }
+}
+
+/** An event that was just published often needs a fraction of the first pause. So this looks again after each commit. */
+function holdsInFirstPause(running: RunningPipelines, sink: Sink, look: () => Promise<boolean>): Promise<boolean> {
+  return withAnySignal([running.ended.signal], async (signal, end) => {
+    const stop = (): void => end(null);
+    const pause = running.services.seams.clock.wait(LOOKS.delayMs, signal).then(stop, stop);
+    try {
+      while (!signal.aborted) {
+        const rest = sink.nextRest(signal);
+        if (await look()) return true;
+        await Promise.race([pause, rest]);
+      }
+      return false;
+    } finally {
+      stop();
+    }
+  });
+}
+
+/** @throws RangeError if it is paused or held, and has events left */
+async function hasHandled(
+  running: RunningPipelines,
+  pipeline: string,
+  ends: Offsets,
+  { reach = 'finished', others, signal }: CatchUpOptions,
+): Promise<boolean> {
+  const { halted, store } = intakeOf(running, pipeline);
+  if (halted !== null) throw halted;
+  await store.reveal(null);
+  const own = await raceAbort(OWN_OFFSETS[reach](running, pipeline), signal);
+  const reached = [own, ...((await others?.(pipeline, reach)) ?? [])];
+  const isRead = Object.entries(ends).every(([partition, end]) => reached.some((one) => (one[partition] ?? 0) >= end));
+  if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return true;
+  checkNotHeld(running, pipeline);
+  if (running.named(pipeline).status().state === 'paused')
+    throw new RangeError(`pipeline ${pipeline} is paused, and has events left: resume it first`);
+  signal?.throwIfAborted();
+  return false;
 }
 
 function checkNotHeld(running: RunningPipelines, pipeline: string): void {
