@@ -48,7 +48,9 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
     assert.not.match(await plan('--json'), /pipelineSteps|operator|\.merged|holds it/);
     const withSecondScan = BEFORE.replace(/}$/, "hits.scan((n) => n + 2, 0).keep({ name: 'twice' }); }");
     project.write({ 'site.mjs': definitionText('site', withSecondScan) });
-    assert.match(await plan(), /this change holds it: its scan steps have changed.*{ name: 'scan' }/);
+    const held = await plan();
+    assert.match(held, /this change holds it: its scan steps have changed.*{ name: 'scan' }/);
+    assert.not.match(held, 'backfill');
   } finally {
     await running.kill9();
     project.remove();

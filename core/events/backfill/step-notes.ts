@@ -46,7 +46,7 @@ export function lackedPast(noted: Noted, nowMs: number): Remark | null {
     code: 'lacks-past',
     pipeline,
     subject: tables.join(),
-    detail: `${subject} the events from before the deploy that has added ${them}, or a step on the way`,
+    detail: `${subject} the events from before the deploy that added ${them} or an earlier step`,
     advice: `To compute ${them} from the stored events, run: ${commandsFor(tables, pipeline)}`,
   };
 }

@@ -132,7 +132,8 @@ t('a deploy that makes state unclear holds the pipeline, until the steps have na
 t('a deploy that would merge state can be taken back, with the events that came meanwhile', async () => {
   const separate = define((values) => values.scan(add, 0));
   assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 1, 2), 3);
-  await assert.rejects(stateAfter(await deploy(define(merged)), 'totals', 'a', 3), /held: .* Take the deploy back/);
+  const advice = /held: .* keyBy before a step with state .* Take the deploy back, .* into a second definition/;
+  await assert.rejects(stateAfter(await deploy(define(merged)), 'totals', 'a', 3), advice);
   assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 4), 10);
 });
 

@@ -42,7 +42,7 @@ export function withStateChanges(
 
 function stateWarnings(old: CheckedPipeline, next: CheckedPipeline, ofSteps: StepChanges | null, services: Services) {
   if (!needsChangeLog(old, services)) return lostState(old, next, services);
-  if (ofSteps !== null) return [...holdWarnings(old, next), ...ofSteps.warnings];
+  if (ofSteps !== null) return holdWarnings(old, next) ?? ofSteps.warnings;
   return isSameChain(old, next) ? [] : [...lostState(old, next, services), ...continuedState(old, next)];
 }
 
@@ -58,12 +58,17 @@ function changesOfSteps(old: CheckedPipeline, next: CheckedPipeline): StepChange
   );
 }
 
-/** The running steps may be held themselves, or have had no event. So only the deploy can decide. */
-function holdWarnings(old: CheckedPipeline, next: CheckedPipeline): readonly string[] {
+/**
+ * The running steps may be held themselves, or have had no event. So only the deploy can decide.
+ * @returns null unless it may hold. Other advice, such as a backfill, would not work then
+ */
+function holdWarnings(old: CheckedPipeline, next: CheckedPipeline): readonly string[] | null {
   const listOf = ({ operators }: CheckedPipeline, stored: unknown) =>
     operators[0]?.recipe.backfill?.().listIn({ stored, hasHadEvents: false }, 0);
   const list = listOf(next, listOf(old, undefined));
-  return typeof list === 'string' ? [`if the running steps have stored state, this change holds it: ${list}`] : [];
+  return typeof list === 'string'
+    ? [`if the running steps have stored state, a deploy of this change holds it: ${list}`]
+    : null;
 }
 
 function summariesOf({ operators }: CheckedPipeline) {
