@@ -57,6 +57,22 @@ t('a runtime that a program started answers commands until it is closed', async 
   assert.equal(readdirSync(socketDirectory()), []);
 });
 
+t('a command that finds no process lists each other one once, and those with a port first', async () => {
+  const portless = () => start({ config: { ensemble: { ...SMALL, clientPort: null } } });
+  const runtimes = [
+    await portless(),
+    await portless(),
+    await start({ config: { ensemble: { ...SMALL, clientPort: 0 } } }),
+  ];
+  try {
+    const { stderr } = await runThreadkeeper(['status', '--client-port', '1'], { cwd: temp.path });
+    const { pid } = process;
+    assert.match(stderr, `runs: --pid ${pid} (client port ${runtimes[2]?.clientPorts[0]}), --pid ${pid}\n`);
+  } finally {
+    for (const runtime of runtimes) await runtime.close();
+  }
+});
+
 t('a runtime without a client port opens none, also after a crash, and commands find it from its folder', async () => {
   const cwd = project('a', { ensemble: { replicas: 1, clientPort: null } });
   const runtime = await start({ cwd });

@@ -171,9 +171,12 @@ function describeName(name: ProcessName): string {
 }
 
 function choicesOf(sockets: readonly AdminSocket[]): string {
-  const choices = sockets.slice(0, CHOICES_MAX).map(({ pid, port }) => {
-    if (pid === null) return `--client-port ${port}`;
-    return port === 0 ? `--pid ${pid}` : `--pid ${pid} (client port ${port})`;
-  });
-  return [...choices, ...(sockets.length > CHOICES_MAX ? ['…'] : [])].join(', ');
+  // A port helps you to recognize a process. One process may have several runtimes.
+  const choices = [...new Set(sockets.toSorted((a, b) => Number(a.port === 0) - Number(b.port === 0)).map(choiceOf))];
+  return [...choices.slice(0, CHOICES_MAX), ...(choices.length > CHOICES_MAX ? ['…'] : [])].join(', ');
+}
+
+function choiceOf({ pid, port }: AdminSocket): string {
+  if (pid === null) return `--client-port ${port}`;
+  return port === 0 ? `--pid ${pid}` : `--pid ${pid} (client port ${port})`;
 }
