@@ -141,6 +141,7 @@ function declareChecks(program: Command, run: RunCommand): void {
   askingCommand(program, 'status', 'show whether a running threadkeeper is healthy, and what it is doing')
     .argument('[NAME]', 'a pipeline, job or workflow whose details to show')
     .option('--all', 'show all tables, as in a pipe (default in a terminal: a summary)', false)
+    .addHelpText('after', '\nIt exits with 0 whenever the process responds, also if that is unhealthy.')
     .action(run(async () => (await import('./status-command.ts')).printStatus));
 
   program

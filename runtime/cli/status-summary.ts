@@ -38,6 +38,7 @@ export function formatSummary(sent: RuntimeStatus, width: number): string {
     connection === undefined ? formatReplicas(status) : describeConnection(connection),
     ...formatProcesses(status),
     ...formatBackup(status).filter((line) => line !== ''),
+    ...(flows.length === 0 ? [] : ['handled events are counted since the start']),
     `for details: threadkeeper status ${flows.length === 0 ? '' : 'NAME, or status '}--all`,
   ];
   const wrap = (text: string): string => wrapped(text, width);
