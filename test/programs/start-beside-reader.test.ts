@@ -85,6 +85,34 @@ t('the reader follows its table through restarts of either side, in either order
   assert.is(await server.signal('SIGTERM'), 0);
 });
 
+t('with topics in memory, it warns of the events that a program has stored while it was away', async () => {
+  const ensemble = { replicas: 1, clientPort: await findFreePortRun(1) };
+  project.write({
+    '.threadkeeperrc.json': JSON.stringify({ ensemble, pipelines: ['./totals.mjs'] }),
+    'writer.mjs': `import { defineApp } from 'threadkeeper';
+const app = defineApp({ pipelines: false });
+await app.publish('ticks', { type: 'tick', partitionkey: 'ada' });
+await app.stop();`,
+  });
+  const warning = /topic ticks is in memory, and no pipeline reads .* Set its propagator to log/;
+  const first = await startServer();
+  await first.signal('SIGTERM');
+  assert.not.match(first.stderr, warning);
+  const writer = new ThreadkeeperProcess([], { cwd: project.path, main: join(project.path, 'writer.mjs') });
+  children.push(writer);
+  assert.is(await writer.ended, 0, writer.stderr);
+  const second = await startServer();
+  await eventually(() => warning.test(second.stderr));
+  await second.signal('SIGTERM');
+
+  project.write({
+    '.threadkeeperrc.json': JSON.stringify({ ensemble, propagator: 'log', pipelines: ['./totals.mjs'] }),
+  });
+  await startServer();
+  const reader = startReader();
+  await eventually(() => reader.stdout.includes('count 1'));
+});
+
 t('any other owner makes it fail, and so does a reader if it has no pipelines to offer', async () => {
   const assertRefused = async (...args: string[]): Promise<void> => {
     const { exitCode, stderr } = await runThreadkeeper(['start', ...args], { cwd: project.path });

@@ -102,6 +102,7 @@ export class TopicPlaces {
   /** Call it once the pipelines have a new configuration. At a start, call it before events flow. */
   async follow(pipelines: Pipelines): Promise<void> {
     const sides = sidesOf(pipelines.config);
+    this.#reportUnread(pipelines.config).catch(() => {}); // the runtime closes, or our znodes are closed to it
     if (sides.size === 0) return;
     const before = await this.read();
     const moves =
@@ -183,6 +184,18 @@ export class TopicPlaces {
       );
     };
     await Promise.all(Array.from(this.#consumers, hold));
+  }
+
+  /** A program keeps topics on `log` by default, and the command in memory. So one may store events that the other never reads. */
+  async #reportUnread(config: Config): Promise<void> {
+    const inMemory = [...topicsOf(config)].flatMap(([topic, { use }]) => (use === 'memory' ? topic : []));
+    if (inMemory.length === 0 || this.#options.eventLog === null) return;
+    const stored = new Set(await this.#znodes.children(TOPICS_PATH));
+    for (const topic of inMemory.filter((one) => stored.has(one)))
+      this.#options.log(
+        'warn',
+        `topic ${topic} is in memory, and no pipeline reads the topic with the same name in the event log. Set its propagator to log to handle the events that are stored there`,
+      );
   }
 
   /** MirrorMaker may still copy such a topic, so it stays open. The start does not wait for Kafka. */
