@@ -11,8 +11,8 @@ import { RequestError } from '../../core/events/results/reply.ts';
 import { defineTopic, EventDataError } from '../../core/hooks/topic-definition.ts';
 import { defineZnode } from '../../core/hooks/znode-definition.ts';
 import { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.ts';
-import { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 import { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
+import { DirectoryInUseError } from '../kit/files/storage-errors.ts';
 import { RuntimeConnectionError } from './calls/link/http-link.ts';
 
 const MAIN_ENTRY: Record<keyof typeof import('./index.ts'), unknown> = {

@@ -60,7 +60,6 @@ export type { Finding } from '../../core/kit/findings/finding.ts';
 export type { Notice } from '../../core/kit/findings/notice.ts';
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
-export { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export type {
@@ -70,6 +69,7 @@ export type {
   ConsumerOptions,
   ConsumeWork,
 } from '../events/topics/consume/consumer-options.ts';
+export { DirectoryInUseError } from '../kit/files/storage-errors.ts';
 export type {
   HeldTime,
   LimiterStatus,

@@ -9,8 +9,8 @@ import { BackupRun, type CopyProgress } from '../app/data/backup/copy.ts';
 import type { BackupPoint, MomentFile, PartitionEnd } from '../app/data/backup/moment.ts';
 import { BackupError, LINKS_PREFIX } from '../app/data/directory/folder.ts';
 import { endsIn } from '../compat/cli/older-process.ts';
-import type { AdminClient } from '../ensemble/admin/admin-client.ts';
-import { systemCodeOf } from '../ensemble/storage/errors.ts';
+import type { AdminClient } from '../kit/admin/admin-client.ts';
+import { systemCodeOf } from '../kit/files/storage-errors.ts';
 import { type AskFlags, ask, asking, askStream } from './base/asking.ts';
 import { ExitCode } from './base/exit-code.ts';
 

@@ -20,8 +20,8 @@ import {
   type StartOptions as RuntimeOptions,
 } from '../app/start/start-runtime.ts';
 import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
-import { isStorageError } from '../ensemble/storage/errors.ts';
 import { monotonicMs } from '../kit/clock.ts';
+import { isStorageError } from '../kit/files/storage-errors.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../kit/logger.ts';
 import { describeOpenHandles } from '../kit/open-handles.ts';
 import type { Config } from '../pipelines/base/config/pipeline-config.ts';

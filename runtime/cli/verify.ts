@@ -6,7 +6,7 @@ import { join, relative, resolve } from 'node:path';
 import { isSystemError, messageOf } from '../../core/kit/errors.ts';
 import { isBucket } from '../app/data/continuous-backup/open-location.ts';
 import { type Verdict, verifyDirectory } from '../app/data/directory/verify-directory.ts';
-import { DirectoryInUseError, isStorageError } from '../ensemble/storage/errors.ts';
+import { DirectoryInUseError, isStorageError } from '../kit/files/storage-errors.ts';
 import { ExitCode } from './base/exit-code.ts';
 import { mebibytes, progressLine } from './base/progress.ts';
 import type { RestoreFlags } from './restore.ts';

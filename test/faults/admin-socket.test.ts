@@ -2,8 +2,8 @@
 
 import { once } from 'node:events';
 import net from 'node:net';
-import { ADMIN_LINE_MAX } from '../../runtime/ensemble/admin/admin-protocol.ts';
-import { listSockets } from '../../runtime/ensemble/admin/admin-sockets.ts';
+import { ADMIN_LINE_MAX } from '../../runtime/kit/admin/admin-protocol.ts';
+import { listSockets } from '../../runtime/kit/admin/admin-sockets.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { joinRuntime, start } from 'threadkeeper';
 import { JoinFolder } from '../../runtime/app/data/directory/join-folder.ts';
-import { refuseIfInUse } from '../../runtime/ensemble/storage/directory-lock.ts';
+import { refuseIfInUse } from '../../runtime/kit/files/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
 import { failure, MOCK_ENV, MockBucket } from '../support/mock-bucket.ts';
 import { assert, suite } from '../support/suite.ts';

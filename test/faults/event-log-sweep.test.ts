@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { verifyDirectory } from '../../runtime/app/data/directory/verify-directory.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
+import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 import { Prng } from '../simulation/prng.ts';
 import { HARMS, type Harm, harmFile, kindOf } from '../support/file-damage.ts';
 import { seedsToPlay } from '../support/seeds.ts';

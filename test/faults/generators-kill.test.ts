@@ -11,7 +11,7 @@ import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { connect, type ObservableClient } from '../../runtime/client/index.ts';
-import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
+import { AdminClient } from '../../runtime/kit/admin/admin-client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

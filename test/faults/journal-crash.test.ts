@@ -2,12 +2,12 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { JOURNAL_FOLDER } from '../../core/events/log/journal-record.ts';
-import type { FileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { Journal } from '../../runtime/events/broker/journal.ts';
 import { replayJournals } from '../../runtime/events/broker/journal-replay.ts';
 import { type SyncedPartition, SyncRounds } from '../../runtime/events/broker/sync-rounds.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
+import type { FileSystem } from '../../runtime/kit/files/file-system.ts';
 import { Prng } from '../simulation/prng.ts';
 import { CrashDisk } from '../support/crash-disk.ts';
 import { batch, contentOf, openLog, store } from '../support/partition-records.ts';

@@ -2,11 +2,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { decodeCheckpoint, encodeCheckpoint } from '../../core/events/log/partition/segment-checkpoint.ts';
 import type { OffsetRange } from '../../core/events/records/offset-ranges.ts';
-import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { verifyPartition } from '../../runtime/events/storage/partition/verify-partition.ts';
 import { DiskFullError, SegmentWriteError, SyncFailedError } from '../../runtime/events/storage/segments/errors.ts';
 import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
+import { type FileSystem, readSmallFile } from '../../runtime/kit/files/file-system.ts';
 import { Prng } from '../simulation/prng.ts';
 import { HARMS, harmFile, replaceBytes } from '../support/file-damage.ts';
 import { batch, contentOf, openLog, store } from '../support/partition-records.ts';

@@ -5,10 +5,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { nextOffsetOf } from '../../core/events/batch-bytes/batch-header.ts';
 import type { Loss } from '../../core/events/records/loss.ts';
-import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { EpochFencedError, ForeignPartitionError } from '../../runtime/events/storage/segments/errors.ts';
 import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
+import { type FileSystem, readSmallFile } from '../../runtime/kit/files/file-system.ts';
 import { Prng } from '../simulation/prng.ts';
 import { HARMS, type Hit, harmFile, kindOf, replaceBytes } from '../support/file-damage.ts';
 import { batch, batchesOf, contentOf, openLog } from '../support/partition-records.ts';

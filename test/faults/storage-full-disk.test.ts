@@ -1,5 +1,5 @@
 import { toEpoch, toZxid } from '../../core/kit/zxid.ts';
-import { LogFencedError, StorageWriteError } from '../../runtime/ensemble/storage/errors.ts';
+import { LogFencedError, StorageWriteError } from '../../runtime/kit/files/storage-errors.ts';
 import { eventually } from '../support/eventually.ts';
 import { faultyDisk, ReplicaDirectory, TestReplica } from '../support/storage.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -18,9 +18,9 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { toPeerId } from '../../core/kit/ids.ts';
 import { openDataDirectory } from '../../runtime/ensemble/storage/data-directory.ts';
-import { DataDirectoryError, DirectoryInUseError, ForeignFileError } from '../../runtime/ensemble/storage/errors.ts';
-import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { recoverDirectory } from '../../runtime/ensemble/storage/recovery.ts';
+import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
+import { DataDirectoryError, DirectoryInUseError, ForeignFileError } from '../../runtime/kit/files/storage-errors.ts';
 import { historyIn } from '../support/storage.ts';
 import { assert, suite } from '../support/suite.ts';
 

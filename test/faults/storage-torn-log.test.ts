@@ -1,13 +1,13 @@
 import { readdirSync, unlinkSync, writeFileSync } from 'node:fs';
+import { recoverDirectory } from '../../runtime/ensemble/storage/recovery.ts';
+import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 import {
   EpochFileError,
   ForeignFileError,
   isDamage,
   LogCorruptionError,
   SnapshotUnusableError,
-} from '../../runtime/ensemble/storage/errors.ts';
-import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
-import { recoverDirectory } from '../../runtime/ensemble/storage/recovery.ts';
+} from '../../runtime/kit/files/storage-errors.ts';
 import { scanLog } from '../support/scan-log.ts';
 import { historyIn, ReplicaDirectory, TestReplica } from '../support/storage.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -6,10 +6,10 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Admin, Producer } from '@platformatic/kafka';
-import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import type { MoveProgress, MoveReport } from '../../runtime/events/move/move-topic.ts';
 import type { GroupSummary } from '../../runtime/events/topics/admin/summaries.ts';
 import type { StartPosition } from '../../runtime/events/topics/groups/place.ts';
+import { AdminClient } from '../../runtime/kit/admin/admin-client.ts';
 import { sharedApacheKafka } from '../support/apache-kafka.ts';
 import { askAdmin } from '../support/ask-admin.ts';
 import { numbered } from '../support/event-runtime.ts';

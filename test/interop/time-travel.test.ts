@@ -6,8 +6,8 @@
 import { EnsembleError } from '../../core/kit/errors.ts';
 import { FilePast, findHistory } from '../../runtime/cli/history.ts';
 import { connect, type ObservableClient } from '../../runtime/client/index.ts';
-import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { HistoryReader } from '../../runtime/ensemble/storage/history-reader.ts';
+import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 import { type ApacheEnsemble, startApacheZooKeeper } from '../support/apache-zookeeper.ts';
 import { assert, suite } from '../support/suite.ts';
 import { readTree } from '../support/tree-text.ts';

@@ -2,8 +2,8 @@
 
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { STORE_FILE } from '../../runtime/events/store/sqlite-engine.ts';
+import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 import { Prng } from '../simulation/prng.ts';
 import { harmFile } from '../support/file-damage.ts';
 

@@ -1,7 +1,7 @@
 /** The opening view says which pipeline is not moving, and why. */
 
 import { defineHandler, UnavailableError } from '../../core/hooks/index.ts';
-import { readVersion } from '../../runtime/ensemble/admin/server-version.ts';
+import { readVersion } from '../../runtime/kit/package-version.ts';
 import { assert } from '../support/suite.ts';
 import { assertAccessible, browserSuite, servePage } from './browser.ts';
 import { Looking } from './looking.ts';

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { TOPIC_DEFAULTS } from '../../core/events/topics/topic-settings.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import type { BackupReport } from '../../runtime/cli/backup.ts';
-import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
+import { AdminClient } from '../../runtime/kit/admin/admin-client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFil
 import { createServer } from 'node:net';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { readVersion } from '../../runtime/ensemble/admin/server-version.ts';
+import { readVersion } from '../../runtime/kit/package-version.ts';
 import { whileRunning } from '../support/page-program.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

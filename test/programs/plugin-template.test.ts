@@ -8,7 +8,7 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'nod
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { connect } from '../../runtime/client/index.ts';
-import { readVersion } from '../../runtime/ensemble/admin/server-version.ts';
+import { readVersion } from '../../runtime/kit/package-version.ts';
 import { eventually } from '../support/eventually.ts';
 import { newUserEnvironment } from '../support/packages.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -6,7 +6,7 @@ import { propertiesOf } from '../../core/kit/properties.ts';
 import { defineJob, defineWorkflow, retryRun, runsOf } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { ask } from '../../runtime/cli/base/asking.ts';
-import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
+import { AdminClient } from '../../runtime/kit/admin/admin-client.ts';
 import { orderRuns, placeOrders, tripRuns } from '../page/order-runs.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';

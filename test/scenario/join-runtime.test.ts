@@ -32,10 +32,10 @@ import {
 import { definePlugin, fields } from 'threadkeeper/plugin';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { isInForce, readClaim } from '../../runtime/app/data/continuous-backup/claim.ts';
-import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
 import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
-import { shortPathOf } from '../../runtime/ensemble/admin/admin-sockets.ts';
-import { lockDirectory } from '../../runtime/ensemble/storage/directory-lock.ts';
+import { AdminRequests } from '../../runtime/kit/admin/admin-requests.ts';
+import { shortPathOf } from '../../runtime/kit/admin/admin-sockets.ts';
+import { lockDirectory } from '../../runtime/kit/files/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { testPlugin } from '../support/pipelines.ts';

@@ -2,7 +2,7 @@
 
 import { EVENT_REQUESTS } from '../../runtime/app/api/requests/event-requests.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
+import { AdminRequests } from '../../runtime/kit/admin/admin-requests.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { ask } from '../support/text-port.ts';

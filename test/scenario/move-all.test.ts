@@ -14,7 +14,7 @@ import { defineGenerator, defineHandler, RetryLaterError } from '../../core/hook
 import { definePipeline } from '../../plugins/streams/index.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
+import { AdminClient } from '../../runtime/kit/admin/admin-client.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { KafkaClient } from '../support/kafka-client.ts';

@@ -3,8 +3,9 @@
  * and of a directory's changes, a random prefix. Files opened before the crash only return errors afterwards. All
  * randomness comes from the seed.
  */
-import type { FileSystem, SyncCallback } from '../../runtime/ensemble/storage/file-system.ts';
+
 import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
+import type { FileSystem, SyncCallback } from '../../runtime/kit/files/file-system.ts';
 
 const SECTOR = 512;
 

@@ -3,13 +3,13 @@
 import { randomUUID } from 'node:crypto';
 import type { Clock } from '../../core/hooks/steps.ts';
 import { MapZnodes } from '../../runtime/app/testing.ts';
-import type { FileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { OwnerService } from '../../runtime/events/broker/owner-service.ts';
 import { systemClock } from '../../runtime/events/shared/seams.ts';
 import { EventLog } from '../../runtime/events/topics/event-log.ts';
 import { makeLinkPorts } from '../../runtime/kit/bus/link-ports.ts';
 import type { Link } from '../../runtime/kit/bus/message-bus.ts';
 import { openPortLink } from '../../runtime/kit/bus/port-link.ts';
+import type { FileSystem } from '../../runtime/kit/files/file-system.ts';
 import { withChildren } from './map-tree.ts';
 
 export interface EventLogParts {

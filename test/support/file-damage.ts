@@ -1,6 +1,6 @@
 /** What disks and people do to files, chosen by a seed. */
 
-import { type FileSystem, readSmallFile, writeFully } from '../../runtime/ensemble/storage/file-system.ts';
+import { type FileSystem, readSmallFile, writeFully } from '../../runtime/kit/files/file-system.ts';
 import type { Chance } from './crash-disk.ts';
 
 export const HARMS = ['flip', 'zero', 'cut', 'remove'] as const;

@@ -20,8 +20,8 @@ import {
   type ZnodeCommit,
 } from '../../runtime/client/index.ts';
 import { listFiles } from '../../runtime/ensemble/storage/file-names.ts';
-import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { readLog } from '../../runtime/ensemble/storage/log-reader.ts';
+import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 import { contentOf, FollowedHistory, HistoryCursor, textOf } from './followed-history.ts';
 import { startTcpProxy, type TcpProxy } from './tcp-proxy.ts';
 

@@ -1,8 +1,8 @@
 /** `events move` in a runtime of the test's own process. */
 
 import type { Runtime } from '../../runtime/app/index.ts';
-import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import type { MoveProgress, MoveReport } from '../../runtime/events/move/move-topic.ts';
+import { AdminClient } from '../../runtime/kit/admin/admin-client.ts';
 
 /** @returns how many events are the same on both sides */
 export async function moveIn(

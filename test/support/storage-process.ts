@@ -9,8 +9,8 @@ import { toPeerId } from '../../core/kit/ids.ts';
 import { toZxid } from '../../core/kit/zxid.ts';
 import { ENSEMBLE_DEFAULTS } from '../../runtime/ensemble/replica/ensemble-config.ts';
 import { openDataDirectory } from '../../runtime/ensemble/storage/data-directory.ts';
-import { DirectoryInUseError } from '../../runtime/ensemble/storage/errors.ts';
 import { openFileStorage } from '../../runtime/ensemble/storage/file-storage.ts';
+import { DirectoryInUseError } from '../../runtime/kit/files/storage-errors.ts';
 import { createEntry } from './txn-entries.ts';
 
 const [, , order = '', path = '', rounds = '0'] = process.argv;

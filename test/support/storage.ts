@@ -7,12 +7,12 @@ import { batchOf } from '../../core/ensemble/jute/txn-batch.ts';
 import type { Zxid } from '../../core/kit/zxid.ts';
 import { toZxid } from '../../core/kit/zxid.ts';
 import { ENSEMBLE_DEFAULTS } from '../../runtime/ensemble/replica/ensemble-config.ts';
-import type { LogFencedError } from '../../runtime/ensemble/storage/errors.ts';
 import { type FileStorageOptions, openFileStorage } from '../../runtime/ensemble/storage/file-storage.ts';
-import { type FileSystem, nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import type { HistoryDirectories } from '../../runtime/ensemble/storage/replica-place.ts';
 import type { RecoveredState, ReplicaStorage } from '../../runtime/ensemble/storage/replica-storage.ts';
 import type { StorageSettings } from '../../runtime/ensemble/storage/storage-settings.ts';
+import { type FileSystem, nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
+import type { LogFencedError } from '../../runtime/kit/files/storage-errors.ts';
 import { createEntry } from './txn-entries.ts';
 
 export function systemError(code: string): Error {

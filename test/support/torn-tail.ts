@@ -7,8 +7,8 @@ import { appendRecord } from '../../core/ensemble/jute/txn-log.ts';
 import { JuteWriter } from '../../core/kit/jute-writer.ts';
 import { toZxid } from '../../core/kit/zxid.ts';
 import { listFiles } from '../../runtime/ensemble/storage/file-names.ts';
-import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { readLog } from '../../runtime/ensemble/storage/log-reader.ts';
+import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 import { createEntry } from './txn-entries.ts';
 
 /** `head`: the first half of a record. `hole`: a record some of whose sectors never landed. `garbage`: a length that leads nowhere. */

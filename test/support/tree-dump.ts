@@ -10,9 +10,9 @@ import { formatDigest } from '../../core/ensemble/tree/digest.ts';
 import { Int } from '../../core/ensemble/tree/znode-records.ts';
 import { formatSessionId } from '../../core/kit/ids.ts';
 import type { Zxid } from '../../core/kit/zxid.ts';
-import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { recoverDirectory } from '../../runtime/ensemble/storage/recovery.ts';
 import { historyOf, type ReplicaDirectories } from '../../runtime/ensemble/storage/replica-place.ts';
+import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 
 export interface DirectoryContent {
   readonly tree: DataTree;

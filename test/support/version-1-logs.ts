@@ -6,9 +6,9 @@ import { readFileSync } from 'node:fs';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { eventIn } from '../../core/events/records/event-reader.ts';
 import { recordsIn } from '../../core/events/records/record-view.ts';
-import type { FileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { decompress } from '../../runtime/events/storage/records/batch-compression.ts';
+import type { FileSystem } from '../../runtime/kit/files/file-system.ts';
 import { batchesOf } from './partition-records.ts';
 
 interface SeenRecord {

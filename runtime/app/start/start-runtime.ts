@@ -5,9 +5,9 @@
 
 import { resolve } from 'node:path';
 import { ConfigError } from '../../../core/kit/errors.ts';
-import type { ProcessAddress } from '../../ensemble/admin/admin-sockets.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
+import type { ProcessAddress } from '../../kit/admin/admin-sockets.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';

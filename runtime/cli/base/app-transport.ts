@@ -10,8 +10,8 @@ import { errorOf, type StreamPiece } from '../../app/calls/link/messages.ts';
 import { HostAddresses } from '../../client/connection/host-addresses.ts';
 import { socketTransport } from '../../client/connection/socket-transport.ts';
 import type { OpenTransport } from '../../client/connection/transport.ts';
-import { AdminClient } from '../../ensemble/admin/admin-client.ts';
-import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
+import { AdminClient } from '../../kit/admin/admin-client.ts';
+import type { ProcessName } from '../../kit/admin/admin-protocol.ts';
 
 /** The shell's `connect` may name another server later. */
 export function appTransport(name: ProcessName): OpenTransport {

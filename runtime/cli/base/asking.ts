@@ -10,9 +10,9 @@ import {
   NotRunningError,
   RefusedError,
   type RequestParameters,
-} from '../../ensemble/admin/admin-client.ts';
-import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
-import type { AdminHandler } from '../../ensemble/admin/admin-requests.ts';
+} from '../../kit/admin/admin-client.ts';
+import type { ProcessName } from '../../kit/admin/admin-protocol.ts';
+import type { AdminHandler } from '../../kit/admin/admin-requests.ts';
 import { ExitCode } from './exit-code.ts';
 
 /** The flags of most commands that ask a running process. */

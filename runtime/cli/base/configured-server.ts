@@ -8,9 +8,9 @@ import { inspectConfig, type LoadedConfig } from '../../app/config/load.ts';
 import { useOfDirectories } from '../../app/data/directory/data-directories.ts';
 import { isOfApp } from '../../app/data/directory/handler-list.ts';
 import type { ClientOptions } from '../../client/options.ts';
-import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
-import { isRunning, listSockets, mayMean } from '../../ensemble/admin/admin-sockets.ts';
 import { CLIENT_PORT, ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
+import type { ProcessName } from '../../kit/admin/admin-protocol.ts';
+import { isRunning, listSockets, mayMean } from '../../kit/admin/admin-sockets.ts';
 
 /** Servers listen on these, but clients cannot connect to them. */
 const WILDCARDS: readonly string[] = ['0.0.0.0', '::'];

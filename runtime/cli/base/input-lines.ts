@@ -6,7 +6,7 @@
 import { stdin } from 'node:process';
 import { asUtf8 } from '../../../core/hooks/text-stream.ts';
 import { hasCode, messageOf } from '../../../core/kit/errors.ts';
-import { LineSplitter } from '../../ensemble/admin/line-splitter.ts';
+import { LineSplitter } from '../../kit/admin/line-splitter.ts';
 import { UsageError } from './asking.ts';
 
 export interface InputLine {

@@ -2,10 +2,10 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { AdminClient, NotRunningError } from '../../ensemble/admin/admin-client.ts';
-import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
+import { AdminClient, NotRunningError } from '../../kit/admin/admin-client.ts';
+import type { ProcessName } from '../../kit/admin/admin-protocol.ts';
 import { processOf } from './configured-server.ts';
 
 /** The options that name a process. Without them, the command looks for the one of its configuration. */

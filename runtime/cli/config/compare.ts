@@ -15,13 +15,13 @@ import { type Comparison, compareWithStored, wantedBy } from '../../app/services
 import { readPartitionCounts } from '../../app/services/catalog/partition-counts.ts';
 import { openQuietly } from '../../app/start/open-quietly.ts';
 import { currentComparison } from '../../compat/app/older-comparison.ts';
-import { AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
-import { refuseIfInUse } from '../../ensemble/storage/directory-lock.ts';
-import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
 import { type VerifiedReplica, verifyReplica } from '../../ensemble/storage/verify-replica.ts';
+import { AdminClient, RefusedError } from '../../kit/admin/admin-client.ts';
 import { wallMs } from '../../kit/clock.ts';
+import { refuseIfInUse } from '../../kit/files/directory-lock.ts';
+import { nodeFileSystem } from '../../kit/files/file-system.ts';
 import { ask } from '../base/asking.ts';
 import { connectIfRunning, hasData, namedProcess, type ProcessFlags } from '../base/stopped-process.ts';
 

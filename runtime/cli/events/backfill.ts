@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { BackfillReport } from '../../../core/events/backfill/report.ts';
 import { countText } from '../../../core/kit/findings/finding.ts';
 import { explainLackedBackfill } from '../../compat/app/older-replay.ts';
-import { AdminClient, type RequestParameters } from '../../ensemble/admin/admin-client.ts';
+import { AdminClient, type RequestParameters } from '../../kit/admin/admin-client.ts';
 import { type AskFlags, ask, asking } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';

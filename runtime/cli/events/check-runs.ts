@@ -3,7 +3,7 @@
 import { ConfigError, messageOf, PluginError } from '../../../core/kit/errors.ts';
 import type { CheckReport, RunGroup } from '../../../plugins/runs/check.ts';
 import { readFromWorker } from '../../app/start/define-app/worker-reader.ts';
-import { AmbiguousProcessError } from '../../ensemble/admin/admin-client.ts';
+import { AmbiguousProcessError } from '../../kit/admin/admin-client.ts';
 import { UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { printable } from '../base/printing.ts';

@@ -10,7 +10,7 @@ import { inspectConfig, type LoadedConfig } from '../../app/config/load.ts';
 import { commandOptions } from '../../app/start/define-app/app-config.ts';
 import type { AppOptions } from '../../app/start/define-app/definition.ts';
 import { configOfApp, type ReadApp, readFromWorker } from '../../app/start/define-app/worker-reader.ts';
-import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
+import type { ProcessName } from '../../kit/admin/admin-protocol.ts';
 import { importAll, importDefault } from '../../kit/default-export.ts';
 import { awaitingModule, type GetZnode, phases } from '../../kit/plugin-phases.ts';
 import { LATE, within } from '../../kit/race-abort.ts';

@@ -10,7 +10,7 @@ import { inspectConfig, loadConfig } from '../../app/config/load.ts';
 import type { Forgotten } from '../../app/services/catalog/pipeline-catalog.ts';
 import { commandOptions } from '../../app/start/define-app/app-config.ts';
 import { openQuietly } from '../../app/start/open-quietly.ts';
-import { AdminClient } from '../../ensemble/admin/admin-client.ts';
+import { AdminClient } from '../../kit/admin/admin-client.ts';
 import { ask, exitCodeOf } from '../base/asking.ts';
 import { appOf } from '../base/configured-server.ts';
 import { confirm } from '../base/confirm.ts';

@@ -5,7 +5,7 @@
 
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
-import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
+import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { readInputEvents } from '../base/input-events.ts';

@@ -8,7 +8,7 @@ import { parseJson } from '../../../core/kit/json-text.ts';
 import { nearestName } from '../../../core/kit/nearest-name.ts';
 import { perform, unlessAway } from '../../app/calls/link/admin-calls.ts';
 import { type Outcome, valueIn } from '../../app/calls/link/messages.ts';
-import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
+import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { readInputLines } from '../base/input-lines.ts';

@@ -1,6 +1,6 @@
 /** Says why a command for many runs has changed none: which runs there are, and which ones the command takes. */
 
-import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
+import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import { ask } from '../base/asking.ts';
 import { explainNoChange } from '../base/printing.ts';
 

@@ -3,8 +3,8 @@
 import type { RetryPolicy } from '../../../core/kit/retry.ts';
 import { RuntimeConnectionError } from '../../app/calls/link/http-link.ts';
 import type { DeliveriesPiece } from '../../app/calls/link/messages.ts';
-import { DataDirectoryError } from '../../ensemble/storage/errors.ts';
 import type { Seams } from '../../events/shared/seams.ts';
+import { DataDirectoryError } from '../../kit/files/storage-errors.ts';
 import { retry } from '../../kit/retry.ts';
 import { NEVER } from '../../kit/shared-abort.ts';
 import { isOfOlderOwner, lacksRoute } from './lacked-routes.ts';

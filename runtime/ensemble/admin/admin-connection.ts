@@ -8,10 +8,15 @@
 
 import type { Socket } from 'node:net';
 import { hasCode, isError, messageOf } from '../../../core/kit/errors.ts';
+import {
+  ADMIN_LINE_MAX,
+  ADMIN_REQUESTS_MAX,
+  type AdminReply,
+  parseAdminRequest,
+} from '../../kit/admin/admin-protocol.ts';
+import type { AdminRequests } from '../../kit/admin/admin-requests.ts';
+import { LineSplitter } from '../../kit/admin/line-splitter.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
-import { ADMIN_LINE_MAX, ADMIN_REQUESTS_MAX, type AdminReply, parseAdminRequest } from './admin-protocol.ts';
-import type { AdminRequests } from './admin-requests.ts';
-import { LineSplitter } from './line-splitter.ts';
 
 interface AdminBackend<Host> {
   readonly requests: AdminRequests<Host>;

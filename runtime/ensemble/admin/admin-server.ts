@@ -6,10 +6,15 @@
 import { chmodSync } from 'node:fs';
 import net from 'node:net';
 import { hasCode } from '../../../core/kit/errors.ts';
+import { ADMIN_CONNECTIONS_MAX, type AdminReply } from '../../kit/admin/admin-protocol.ts';
+import {
+  type ProcessAddress,
+  prepareSocketDirectory,
+  removeSocket,
+  socketPathOf,
+} from '../../kit/admin/admin-sockets.ts';
 import { listen } from '../net/sockets.ts';
 import type { GetBackend } from './admin-connection.ts';
-import { ADMIN_CONNECTIONS_MAX, type AdminReply } from './admin-protocol.ts';
-import { type ProcessAddress, prepareSocketDirectory, removeSocket, socketPathOf } from './admin-sockets.ts';
 
 /** The most sockets with the same address and process id. */
 const SERIAL_MAX = 999;

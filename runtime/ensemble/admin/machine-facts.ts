@@ -4,8 +4,8 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { arch, hostname, release, type, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
+import { nodeFileSystem } from '../../kit/files/file-system.ts';
 import { listFiles } from '../storage/file-names.ts';
-import { nodeFileSystem } from '../storage/file-system.ts';
 import type { HistoryDirectories } from '../storage/replica-place.ts';
 
 const UNKNOWN = -1;

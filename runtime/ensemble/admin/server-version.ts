@@ -5,8 +5,8 @@
  * can do. The date has the older of ZooKeeper's two formats, which all known parsers accept.
  */
 
-import { readFileSync, statSync } from 'node:fs';
-import { unpacked } from '../../kit/unpacked.ts';
+import { statSync } from 'node:fs';
+import { manifestFile, readVersion } from '../../kit/package-version.ts';
 
 /** The release of Apache ZooKeeper. */
 const COMPATIBLE_WITH = '3.9.0';
@@ -18,21 +18,9 @@ export function serverVersion(): string {
   return cached;
 }
 
-/** The version of this package, from its package.json. */
-export function readVersion(): string {
-  const text = readFileSync(manifestFile(), 'utf8');
-  const manifest: unknown = JSON.parse(text);
-  const isManifest = typeof manifest === 'object' && manifest !== null && 'version' in manifest;
-  return isManifest ? String(manifest.version) : 'unknown';
-}
-
 /** `MM/DD/YYYY HH:MM UTC`. */
 export function formatBuildDate(wallMs: number): string {
   const [date = '', time = ''] = new Date(wallMs).toISOString().split('T');
   const [year, month, day] = date.split('-');
   return `${month}/${day}/${year} ${time.slice(0, 5)} UTC`;
-}
-
-function manifestFile(): URL {
-  return new URL('../../../../package.json', unpacked(import.meta.url));
 }

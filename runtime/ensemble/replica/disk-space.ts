@@ -7,8 +7,8 @@
 import { quorumSize } from '../../../core/ensemble/zab/quorum.ts';
 import type { PeerId } from '../../../core/kit/ids.ts';
 import { monotonicMs } from '../../kit/clock.ts';
+import type { LogFencedError } from '../../kit/files/storage-errors.ts';
 import type { Log } from '../../kit/logger.ts';
-import type { LogFencedError } from '../storage/errors.ts';
 import type { ReplicaStorage } from '../storage/replica-storage.ts';
 import type { ToReplicaThread } from './thread-messages.ts';
 

@@ -13,12 +13,18 @@ import { isLogHeader, LOG_HEADER_SIZE } from '../../../core/ensemble/jute/log-he
 import { isSystemError } from '../../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../../core/kit/ids.ts';
 import { wallMs } from '../../kit/clock.ts';
-import { type DirectoryLock, type LockOptions, lockDirectory } from './directory-lock.ts';
+import { type DirectoryLock, type LockOptions, lockDirectory } from '../../kit/files/directory-lock.ts';
+import { guardRoots, nodeFileSystem, readFully, replaceFile } from '../../kit/files/file-system.ts';
+import {
+  DataDirectoryError,
+  EpochFileError,
+  ForeignFileError,
+  fullDiskFix,
+  systemCodeOf,
+} from '../../kit/files/storage-errors.ts';
 import { checkEnsembleChange, type EnsembleChange, prepareEnsembleChange } from './ensemble-change.ts';
 import { readEpoch } from './epoch-files.ts';
-import { DataDirectoryError, EpochFileError, ForeignFileError, fullDiskFix, systemCodeOf } from './errors.ts';
 import { type Compression, listFiles, SNAPSHOT_MAGIC } from './file-names.ts';
-import { guardRoots, nodeFileSystem, readFully, replaceFile } from './file-system.ts';
 import { myIdText } from './my-id.ts';
 import { type HistoryDirectories, historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from './replica-place.ts';
 

@@ -11,9 +11,9 @@
 
 import { quorumSize } from '../../../core/ensemble/zab/quorum.ts';
 import type { PeerId } from '../../../core/kit/ids.ts';
-import { DataDirectoryError } from './errors.ts';
+import { nodeFileSystem } from '../../kit/files/file-system.ts';
+import { DataDirectoryError } from '../../kit/files/storage-errors.ts';
 import { listFiles } from './file-names.ts';
-import { nodeFileSystem } from './file-system.ts';
 import { needsResync, withholdVote } from './quarantine.ts';
 import { historyOf, type ReplicaDirectories } from './replica-place.ts';
 

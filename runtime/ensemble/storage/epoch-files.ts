@@ -4,8 +4,8 @@
  */
 
 import { EPOCH_ZERO, type Epoch, epochOf, toEpoch, type Zxid } from '../../../core/kit/zxid.ts';
-import { EpochFileError, StorageWriteError } from './errors.ts';
-import { type FileSystem, readSmallFile, replaceFile } from './file-system.ts';
+import { type FileSystem, readSmallFile, replaceFile } from '../../kit/files/file-system.ts';
+import { EpochFileError, StorageWriteError } from '../../kit/files/storage-errors.ts';
 
 type EpochName = 'acceptedEpoch' | 'currentEpoch';
 

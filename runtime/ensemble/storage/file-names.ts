@@ -4,7 +4,7 @@
  */
 
 import { toZxid, type Zxid } from '../../../core/kit/zxid.ts';
-import type { FileSystem } from './file-system.ts';
+import type { FileSystem } from '../../kit/files/file-system.ts';
 
 export interface NamedFile {
   readonly name: string;

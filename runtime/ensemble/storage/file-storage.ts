@@ -14,11 +14,17 @@ import type { TreeOptions } from '../../../core/ensemble/tree/tree-state.ts';
 import { isError } from '../../../core/kit/errors.ts';
 import { EPOCH_ZERO, type Epoch, epochOf, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
 import { preciseMs } from '../../kit/clock.ts';
+import { type FileSystem, guardRoots, nodeFileSystem, placeFile } from '../../kit/files/file-system.ts';
+import {
+  isDamage,
+  type LogFencedError,
+  StorageError,
+  StorageWriteError,
+  TruncateImpossibleError,
+} from '../../kit/files/storage-errors.ts';
 import { describeError, type Log } from '../../kit/logger.ts';
 import { noteEpoch, removeEpochNote, saveEpoch } from './epoch-files.ts';
-import { isDamage, type LogFencedError, StorageError, StorageWriteError, TruncateImpossibleError } from './errors.ts';
 import { fileName, LOG_TEMPORARY, listFiles, type NamedFile } from './file-names.ts';
-import { type FileSystem, guardRoots, nodeFileSystem, placeFile } from './file-system.ts';
 import { finishInstall, installName, purge, truncateHistory } from './history-cleanup.ts';
 import { clearResync, needsResync, prepareResync, quarantine, type ReplicaFiles, withholdVote } from './quarantine.ts';
 import { recoverDirectory } from './recovery.ts';

@@ -5,9 +5,9 @@
  */
 
 import { formatZxid, type Zxid } from '../../../core/kit/zxid.ts';
-import { TruncateImpossibleError } from './errors.ts';
+import type { FileSystem } from '../../kit/files/file-system.ts';
+import { TruncateImpossibleError } from '../../kit/files/storage-errors.ts';
 import { type Compression, fileName, LOG_TEMPORARY, listFiles, logsAfter, type NamedFile } from './file-names.ts';
-import type { FileSystem } from './file-system.ts';
 import { readLog } from './log-reader.ts';
 import { directoriesOf, type HistoryDirectories } from './replica-place.ts';
 import { looksComplete } from './snapshot-files.ts';

@@ -18,8 +18,8 @@ import type { DataTree } from '../../../core/ensemble/tree/data-tree.ts';
 import type { TreeOptions } from '../../../core/ensemble/tree/tree-state.ts';
 import { CompactedError, EnsembleError } from '../../../core/kit/errors.ts';
 import { counterOf, formatZxid, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
-import { DataDirectoryError } from './errors.ts';
-import type { FileSystem } from './file-system.ts';
+import type { FileSystem } from '../../kit/files/file-system.ts';
+import { DataDirectoryError } from '../../kit/files/storage-errors.ts';
 import { HistoryFiles } from './history-files.ts';
 import type { HistoryDirectories } from './replica-place.ts';
 

@@ -6,8 +6,8 @@
 import { isLogHeader, LOG_HEADER_SIZE } from '../../../core/ensemble/jute/log-header.ts';
 import { judgeTail, LogScanner, lengthWithoutZeros, type ScanStop } from '../../../core/ensemble/jute/txn-log.ts';
 import { toZxid, type Zxid } from '../../../core/kit/zxid.ts';
-import { ForeignFileError, LogCorruptionError } from './errors.ts';
-import { type FileSystem, readFully } from './file-system.ts';
+import { type FileSystem, readFully } from '../../kit/files/file-system.ts';
+import { ForeignFileError, LogCorruptionError } from '../../kit/files/storage-errors.ts';
 
 const CHUNK_SIZE = 1 << 20;
 

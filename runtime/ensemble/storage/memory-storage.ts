@@ -12,7 +12,7 @@ import { SnapshotWriter } from '../../../core/ensemble/tree/snapshot-writer.ts';
 import { type TreeOptions, TreeState } from '../../../core/ensemble/tree/tree-state.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { type Epoch, epochOf, toEpoch, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
-import type { LogFencedError } from './errors.ts';
+import type { LogFencedError } from '../../kit/files/storage-errors.ts';
 import type { RecoveredState, ReplicaStorage, SnapshotSink, StorageListener } from './replica-storage.ts';
 
 const PART_BYTES = 1 << 20;

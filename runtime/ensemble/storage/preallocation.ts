@@ -6,7 +6,7 @@
  * acknowledgement, and a busy one seldom.
  */
 
-import type { FileSystem } from './file-system.ts';
+import type { FileSystem } from '../../kit/files/file-system.ts';
 
 const STEP_MIN = 64 << 10;
 const ZEROS = Buffer.alloc(STEP_MIN);

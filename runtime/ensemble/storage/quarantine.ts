@@ -22,9 +22,9 @@
  */
 
 import type { Epoch } from '../../../core/kit/zxid.ts';
+import { type FileSystem, replaceFile } from '../../kit/files/file-system.ts';
+import { EpochFileError, StorageWriteError } from '../../kit/files/storage-errors.ts';
 import { readEpoch, saveEpoch } from './epoch-files.ts';
-import { EpochFileError, StorageWriteError } from './errors.ts';
-import { type FileSystem, replaceFile } from './file-system.ts';
 import type { ReplicaDirectories } from './replica-place.ts';
 
 const MARK = 'resync';

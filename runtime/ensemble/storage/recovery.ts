@@ -13,10 +13,10 @@ import type { DigestMark } from '../../../core/ensemble/tree/snapshot-format.ts'
 import { SnapshotReader } from '../../../core/ensemble/tree/snapshot-reader.ts';
 import { type TreeOptions, TreeState } from '../../../core/ensemble/tree/tree-state.ts';
 import { type Epoch, formatZxid, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
+import type { FileSystem } from '../../kit/files/file-system.ts';
+import { SnapshotUnusableError } from '../../kit/files/storage-errors.ts';
 import { recoverEpochs } from './epoch-files.ts';
-import { SnapshotUnusableError } from './errors.ts';
 import { listFiles, logsAfter, type NamedFile } from './file-names.ts';
-import type { FileSystem } from './file-system.ts';
 import { finishInstall, removeTemporaries } from './history-cleanup.ts';
 import { readLog } from './log-reader.ts';
 import { type LoggedEntry, Replay } from './replay.ts';

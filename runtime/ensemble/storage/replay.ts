@@ -8,7 +8,7 @@ import type { DigestValue } from '../../../core/ensemble/tree/digest.ts';
 import type { DigestMark } from '../../../core/ensemble/tree/snapshot-format.ts';
 import { JuteError, JuteReader } from '../../../core/kit/jute-reader.ts';
 import { counterOf, epochOf, formatZxid, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
-import { LogCorruptionError } from './errors.ts';
+import { LogCorruptionError } from '../../kit/files/storage-errors.ts';
 
 interface ReplayOptions {
   readonly tree: DataTree;

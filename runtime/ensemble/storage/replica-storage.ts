@@ -6,7 +6,7 @@
 
 import type { TxnBatch } from '../../../core/ensemble/jute/txn-batch.ts';
 import type { Epoch, Zxid } from '../../../core/kit/zxid.ts';
-import type { LogFencedError, StorageWriteError, TruncateImpossibleError } from './errors.ts';
+import type { LogFencedError, StorageWriteError, TruncateImpossibleError } from '../../kit/files/storage-errors.ts';
 import type { RecoveredState } from './recovery.ts';
 import type { SnapshotSink } from './snapshot-files.ts';
 

@@ -7,9 +7,9 @@
  */
 
 import fs from 'node:fs';
+import { nodeFileSystem, replaceFile } from '../../kit/files/file-system.ts';
+import { DataDirectoryError, systemCodeOf } from '../../kit/files/storage-errors.ts';
 import { randomKey } from '../../kit/random.ts';
-import { DataDirectoryError, systemCodeOf } from './errors.ts';
-import { nodeFileSystem, replaceFile } from './file-system.ts';
 
 export interface SessionSecret {
   readonly key: Uint8Array;

@@ -6,9 +6,9 @@
 
 import { SnapshotError } from '../../../core/ensemble/tree/snapshot-format.ts';
 import { JuteError } from '../../../core/kit/jute-reader.ts';
-import { StorageWriteError } from './errors.ts';
+import { type FileSystem, readFully, writeFully } from '../../kit/files/file-system.ts';
+import { StorageWriteError } from '../../kit/files/storage-errors.ts';
 import { type Compression, type NamedFile, SNAPSHOT_MAGIC } from './file-names.ts';
-import { type FileSystem, readFully, writeFully } from './file-system.ts';
 import { CompressionError, SnapshotCompressor, SnapshotDecompressor } from './snapshot-compression.ts';
 
 const TEMPORARY = '.tmp';

@@ -4,8 +4,8 @@
  */
 
 import { formatZxid, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
-import { LogCorruptionError } from './errors.ts';
-import { type FileSystem, readSmallFile, replaceFile } from './file-system.ts';
+import { type FileSystem, readSmallFile, replaceFile } from '../../kit/files/file-system.ts';
+import { LogCorruptionError } from '../../kit/files/storage-errors.ts';
 import type { HistoryDirectories } from './replica-place.ts';
 
 export function stopMarkPath({ snapshots }: HistoryDirectories): string {

@@ -16,7 +16,7 @@ import type { apis } from '../../../core/events/kafka/apis.ts';
 import { JOURNAL_FOLDER } from '../../../core/events/log/journal-record.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
-import type { FileSystem } from '../../ensemble/storage/file-system.ts';
+import type { FileSystem } from '../../kit/files/file-system.ts';
 import { periodicChecks } from '../../kit/periodic-checks.ts';
 import type { ApiHandlers, ServeRequest } from '../shared/api-handlers.ts';
 import type { ErasedRecords } from '../storage/partition/erase-pass.ts';

@@ -25,8 +25,8 @@ import { offsetFileName } from '../../../core/events/log/partition/file-names.ts
 import { checkName } from '../../../core/events/topics/names.ts';
 import type { TopicPartition } from '../../../core/events/topics/outcome.ts';
 import { JuteWriter } from '../../../core/kit/jute-writer.ts';
-import { systemCodeOf } from '../../ensemble/storage/errors.ts';
-import { type FileSystem, readSmallFile, replaceFile, writeFully } from '../../ensemble/storage/file-system.ts';
+import { type FileSystem, readSmallFile, replaceFile, writeFully } from '../../kit/files/file-system.ts';
+import { systemCodeOf } from '../../kit/files/storage-errors.ts';
 import { settled } from '../storage/partition/group-sync.ts';
 import { PartitionFiles } from '../storage/partition/partition-files.ts';
 

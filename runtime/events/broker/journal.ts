@@ -11,8 +11,8 @@
 
 import { encodeRecord, JOURNAL_EXTENSION } from '../../../core/events/log/journal-record.ts';
 import { JuteWriter } from '../../../core/kit/jute-writer.ts';
-import { type FileSystem, writeFully } from '../../ensemble/storage/file-system.ts';
 import { Preallocation } from '../../ensemble/storage/preallocation.ts';
+import { type FileSystem, writeFully } from '../../kit/files/file-system.ts';
 import { settled, type UnsyncedPiece } from '../storage/partition/group-sync.ts';
 import type { PartitionLog } from '../storage/partition/partition-log.ts';
 

@@ -13,8 +13,8 @@ import { FILE_NAMES, offsetFileName } from '../../../core/events/log/partition/f
 import type { SegmentFacts } from '../../../core/events/log/partition/segment-checkpoint.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import type { PinnedFile, PinnedPartition } from '../../ensemble/replica/link-service.ts';
-import { type FileSystem, nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { preciseMs } from '../../kit/clock.ts';
+import { type FileSystem, nodeFileSystem } from '../../kit/files/file-system.ts';
 import type { PartitionHome } from './partition-home.ts';
 
 /** How long it makes links before writers get a turn. */

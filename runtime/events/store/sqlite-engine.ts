@@ -15,7 +15,7 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { SHORT_KEEP_MS } from '../../../core/kit/memory-budget.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { checkMovable, shrinksOnlyByCopy } from '../../compat/events/old-stores.ts';
-import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
+import { nodeFileSystem } from '../../kit/files/file-system.ts';
 import { spaceAt } from '../../kit/free-space.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { threadBudget } from '../../kit/thread-memory.ts';

@@ -8,8 +8,8 @@ import type { Thread } from '../machine/contracts.ts';
 import { operatorOf } from './operator.ts';
 import { isRightRefusal } from './refusals.ts';
 
-type Sockets = typeof import('../../../runtime/ensemble/admin/admin-sockets.ts');
-type Client = typeof import('../../../runtime/ensemble/admin/admin-client.ts');
+type Sockets = typeof import('../../../runtime/kit/admin/admin-sockets.ts');
+type Client = typeof import('../../../runtime/kit/admin/admin-client.ts');
 type Program = typeof import('../../../runtime/cli/program.ts');
 
 const LOOK_MS = 200;
@@ -70,7 +70,7 @@ async function execute(world: World, { computer, pid }: Thread, words: readonly 
 
 /** A command prints only its error's message. The code is taken from the client that asks the running process. */
 function watchErrors(thread: Thread, onError: (error: unknown) => void): void {
-  const { AdminClient } = thread.load<Client>('runtime/ensemble/admin/admin-client.js');
+  const { AdminClient } = thread.load<Client>('runtime/kit/admin/admin-client.js');
   const { connect } = AdminClient;
   const { ask, stream } = AdminClient.prototype;
   const report = (error: unknown): never => {
@@ -92,7 +92,7 @@ function watchErrors(thread: Thread, onError: (error: unknown) => void): void {
 
 /** A guest in a data directory does not. */
 function takesCommands({ host: { thread } }: Running): boolean {
-  const sockets = thread.load<Sockets>('runtime/ensemble/admin/admin-sockets.js').listSockets();
+  const sockets = thread.load<Sockets>('runtime/kit/admin/admin-sockets.js').listSockets();
   return sockets.some(({ pid }) => pid === thread.pid);
 }
 

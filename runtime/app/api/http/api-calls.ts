@@ -13,8 +13,8 @@ import type { ServerResponse } from 'node:http';
 import { EventFormatError } from '../../../../core/events/envelope/envelope.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { ConfigError, isError, isOutcome, messageOf } from '../../../../core/kit/errors.ts';
-import type { AdminRequests, RequestDescription } from '../../../ensemble/admin/admin-requests.ts';
-import { readVersion } from '../../../ensemble/admin/server-version.ts';
+import type { AdminRequests, RequestDescription } from '../../../kit/admin/admin-requests.ts';
+import { readVersion } from '../../../kit/package-version.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { CALLER_HEADER, STORED_HEADER, THIS_PROCESS } from '../../calls/link/messages.ts';
 

@@ -4,7 +4,7 @@ import { optional, text } from '../../../../core/kit/fields.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { Notice } from '../../../../core/kit/findings/notice.ts';
 import { currentFlow } from '../../../compat/app/status.ts';
-import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { TopicStatus } from '../../../pipelines/base/pipeline-status.ts';

@@ -1,6 +1,6 @@
 /** All requests that a running `threadkeeper start` answers. Loaded with the first request. */
 
-import { type AdminRequestGroup, AdminRequests } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, AdminRequests } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { BACKUP_REQUESTS } from './backup-requests.ts';
 import { CONFIG_REQUESTS } from './config-requests.ts';

@@ -1,6 +1,6 @@
 /** The request of `threadkeeper backup`: takes a moment, lists its files, and keeps them until the client disconnects. */
 
-import { type AdminRequestGroup, streamed } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, streamed } from '../../../kit/admin/admin-requests.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import type { BackupPoint, MomentFile, PartitionEnd } from '../../data/backup/moment.ts';

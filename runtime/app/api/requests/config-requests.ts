@@ -3,7 +3,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { ConfigError, PluginError } from '../../../../core/kit/errors.ts';
 import { flag, json, list, number, optional, text } from '../../../../core/kit/fields.ts';
-import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { COUNT_MAX, count, given } from '../../calls/operations/param-fields.ts';
 import { WANTED_PIPELINE } from '../../services/catalog/comparison.ts';

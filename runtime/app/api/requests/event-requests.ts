@@ -15,7 +15,6 @@ import {
   seekFormerGroup,
   storesNothing,
 } from '../../../compat/app/former-topics.ts';
-import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import { membersOfGroup } from '../../../events/topics/admin/group-members.ts';
 import type { GroupSummary, TopicSummary } from '../../../events/topics/admin/summaries.ts';
 import { type SearchOptions, searchTopic } from '../../../events/topics/consume/topic-search.ts';
@@ -29,6 +28,7 @@ import { countTopic, type EventCount } from '../../../events/topics/event-count.
 import type { EventLog } from '../../../events/topics/event-log.ts';
 import { offsetAtPlace, type StartPosition } from '../../../events/topics/groups/place.ts';
 import type { TopicLog } from '../../../events/topics/topic-log.ts';
+import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { idleTimer, LATE, within } from '../../../kit/race-abort.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';

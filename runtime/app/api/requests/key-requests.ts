@@ -10,7 +10,7 @@ import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { pluginMessageOf } from '../../../../core/kit/errors.ts';
 import { derived, flag, number, text } from '../../../../core/kit/fields.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
-import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import { type RecentKeyLine, recentLinesOf } from '../../../kit/logger.ts';
 import type { InspectedState, InspectRequest } from '../../../pipelines/base/handler/handler-runner.ts';
 import { TIMELINE_LIMIT_MAX } from '../../../pipelines/operations/keys/timelines.ts';

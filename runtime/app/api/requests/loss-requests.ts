@@ -2,8 +2,8 @@
 
 import { number, text } from '../../../../core/kit/fields.ts';
 import { storesNothing } from '../../../compat/app/former-topics.ts';
-import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import { acceptLosses, findLosses } from '../../../events/topics/admin/losses.ts';
+import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 
 const params = { topic: text(), limit: number({ min: 0, max: 10_000, whole: true, otherwise: 100 }) };

@@ -12,7 +12,7 @@ import {
   type AdminRequestGroup,
   answered,
   streamed,
-} from '../../../ensemble/admin/admin-requests.ts';
+} from '../../../kit/admin/admin-requests.ts';
 import type { FeedBatch } from '../../../kit/shared-feeds.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { type FeedPiece, failureOf, NO_WORKER, outcomeOf, STARTING, STOPPING } from '../../calls/link/messages.ts';

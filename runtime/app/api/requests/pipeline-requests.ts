@@ -4,7 +4,7 @@ import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { UNFINISHED_KINDS } from '../../../../core/events/scheduling/unfinished.ts';
 import { pluginMessageOf } from '../../../../core/kit/errors.ts';
 import { derived, flag, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
-import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import type { ParkedEvent } from '../../../pipelines/base/pipeline-status.ts';
 import { firstStates, type KeyState, type TimerOfKey } from '../../../pipelines/base/state/key-states.ts';
 import { DEAD_LETTERS_MAX } from '../../../pipelines/event-path/dead-letters/dead-letters.ts';

@@ -5,7 +5,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Field, number } from '../../../../core/kit/fields.ts';
-import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { type RecentLine, recentLines } from '../../../kit/logger.ts';
 import { cronSchedulesOf, timesAfter } from '../../../pipelines/base/config/cron-times.ts';

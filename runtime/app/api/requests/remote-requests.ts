@@ -13,13 +13,6 @@ import type { FollowedPiece, FollowPosition } from '../../../../core/hooks/follo
 import { derived, json, list, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
 import { parseJson } from '../../../../core/kit/json-text.ts';
 import {
-  type AdminContext,
-  type AdminHandler,
-  type AdminRequestGroup,
-  answered,
-  streamed,
-} from '../../../ensemble/admin/admin-requests.ts';
-import {
   type ConsumerOptions,
   ERROR_CHARS_MAX,
   PULL_MAX,
@@ -27,6 +20,13 @@ import {
   UNACKED_MAX,
 } from '../../../events/topics/consume/consumer-options.ts';
 import { followTopic } from '../../../events/topics/consume/topic-follow.ts';
+import {
+  type AdminContext,
+  type AdminHandler,
+  type AdminRequestGroup,
+  answered,
+  streamed,
+} from '../../../kit/admin/admin-requests.ts';
 import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
 import { hasCalls } from '../../../pipelines/lifecycle/end-pipelines.ts';
 import type { Runtime } from '../../assembly/runtime.ts';

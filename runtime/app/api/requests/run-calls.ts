@@ -6,7 +6,7 @@ import { flag, json, optional, text, written } from '../../../../core/kit/fields
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import { keyFor } from '../../../../plugins/runs/repeatable.ts';
 import { hasEnded, type RunPhase, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
-import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { OperatorRuns } from './listed-runs.ts';
 

@@ -17,7 +17,7 @@ import {
   selectionToCancel,
 } from '../../../../plugins/runs/selected.ts';
 import { countUnlabeled, labelRuns } from '../../../compat/app/unlabeled-runs.ts';
-import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page } from '../../calls/operations/table.ts';
 import { type ListedRun, OperatorRuns } from './listed-runs.ts';

@@ -16,7 +16,7 @@ import { causeOf } from '../../../../plugins/runs/position.ts';
 import { PHASES, type RunPhase } from '../../../../plugins/runs/run-state.ts';
 import { endsBackoffs, type RunFilter } from '../../../../plugins/runs/selected.ts';
 import { FOR_OLDER_PAGES } from '../../../compat/app/unlabeled-runs.ts';
-import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page } from '../../calls/operations/table.ts';

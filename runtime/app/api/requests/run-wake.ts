@@ -3,7 +3,7 @@
 import { number, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { idOf, labelOf, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
-import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 

@@ -1,12 +1,7 @@
 /** The requests that carry ZooKeeper's protocol. See coordination/carrier.ts and coordination/relay.ts. */
 
 import { text } from '../../../../core/kit/fields.ts';
-import {
-  type AdminContext,
-  type AdminRequestGroup,
-  answered,
-  streamed,
-} from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminContext, type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import type { ConnectionPiece } from '../../calls/coordination/carrier.ts';
 import { batchesOf, withHeartbeats } from './streams.ts';

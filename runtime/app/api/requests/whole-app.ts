@@ -4,7 +4,7 @@
  */
 
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import type { AdminAnswer, AdminHandler } from '../../../ensemble/admin/admin-requests.ts';
+import type { AdminAnswer, AdminHandler } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import type { LiveWorkers } from '../../calls/relay/live-workers.ts';
 import type { Params } from '../../calls/relay/protocol.ts';

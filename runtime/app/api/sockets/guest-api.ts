@@ -1,9 +1,9 @@
 /** Serves the HTTP API to the guests of `joinRuntime`. Only the socket's folder decides who may call. */
 
 import http from 'node:http';
-import { readVersion } from '../../../ensemble/admin/server-version.ts';
 import { listen } from '../../../ensemble/net/sockets.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { readVersion } from '../../../kit/package-version.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { JOIN_HEADER, JOIN_PROTOCOL } from '../../calls/link/messages.ts';
 import { FlowSampler } from '../../services/health/flow-sampler.ts';

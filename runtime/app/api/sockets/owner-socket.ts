@@ -4,8 +4,8 @@
  */
 
 import { text } from '../../../../core/kit/fields.ts';
-import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
-import { removeSocket } from '../../../ensemble/admin/admin-sockets.ts';
+import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
+import { removeSocket } from '../../../kit/admin/admin-sockets.ts';
 import type { Log } from '../../../kit/logger.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { JoinFolder } from '../../data/directory/join-folder.ts';

@@ -4,7 +4,7 @@
  */
 
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
-import type { AdminAnswer } from '../../../ensemble/admin/admin-requests.ts';
+import type { AdminAnswer } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { until } from '../../../kit/race-abort.ts';

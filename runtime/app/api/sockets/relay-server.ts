@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { AdminRequests } from '../../../ensemble/admin/admin-requests.ts';
+import { AdminRequests } from '../../../kit/admin/admin-requests.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import type { Runtime } from '../../assembly/runtime.ts';

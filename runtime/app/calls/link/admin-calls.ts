@@ -1,6 +1,6 @@
 /** Runs the operations of the table over the socket for commands. */
 
-import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
+import type { AdminClient } from '../../../kit/admin/admin-client.ts';
 import { type OperationName, type ParamsOf, type ResultOf, routeOf } from '../operations/table.ts';
 import { type Outcome, type STARTING, valueIn } from './messages.ts';
 

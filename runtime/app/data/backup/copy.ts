@@ -11,11 +11,11 @@ import type { FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
-import { type DirectoryLock, lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
-import { isStorageError } from '../../../ensemble/storage/errors.ts';
-import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
 import { readLog } from '../../../ensemble/storage/log-reader.ts';
 import { wallMs } from '../../../kit/clock.ts';
+import { type DirectoryLock, lockDirectory } from '../../../kit/files/directory-lock.ts';
+import { nodeFileSystem } from '../../../kit/files/file-system.ts';
+import { isStorageError } from '../../../kit/files/storage-errors.ts';
 import {
   BackupError,
   type BackupFile,

@@ -24,14 +24,14 @@ import type { PinnedPartition } from '../../../ensemble/replica/link-service.ts'
 import { makeRendezvous } from '../../../ensemble/replica/rendezvous.ts';
 import type { Supervisor } from '../../../ensemble/replica/supervisor.ts';
 import type { PinnedReplica, ReplicaPosition } from '../../../ensemble/replica/thread-messages.ts';
-import { lacksHardLinks, systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import { listFiles, logsAfter, type NamedFile } from '../../../ensemble/storage/file-names.ts';
-import { nodeFileSystem, readSmallFile, replaceFile } from '../../../ensemble/storage/file-system.ts';
 import { historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from '../../../ensemble/storage/replica-place.ts';
 import { readSessionSecret, SESSION_SECRET_FILE } from '../../../ensemble/storage/session-secret.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';
 import type { TopicLog } from '../../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import { nodeFileSystem, readSmallFile, replaceFile } from '../../../kit/files/file-system.ts';
+import { lacksHardLinks, systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { EVENTS_FOLDER } from '../directory/data-directories.ts';
 import { BackupError, LINKS_PREFIX, ORIGIN_FILE } from '../directory/folder.ts';

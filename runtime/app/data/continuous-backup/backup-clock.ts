@@ -4,8 +4,8 @@
  */
 
 import { hostname } from 'node:os';
-import { bootId } from '../../../ensemble/storage/process-identity.ts';
 import { machineMs } from '../../../kit/clock.ts';
+import { bootId } from '../../../kit/files/process-identity.ts';
 
 const MACHINE = bootId() || hostname();
 

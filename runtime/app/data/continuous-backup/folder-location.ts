@@ -13,8 +13,8 @@ import fs from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { lacksHardLinks, systemCodeOf } from '../../../ensemble/storage/errors.ts';
-import { makeSubdirectory, nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
+import { makeSubdirectory, nodeFileSystem } from '../../../kit/files/file-system.ts';
+import { lacksHardLinks, systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import { BackupError } from '../directory/folder.ts';
 import type { Location, StoredHead } from './location.ts';
 

@@ -6,7 +6,7 @@
 import fs from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
+import { nodeFileSystem } from '../../../kit/files/file-system.ts';
 import { requireOwnFolders } from '../backup/own-folders.ts';
 import { commitRun, finishRun, type Manifest, PARTIAL_FOLDER, piecePath } from '../directory/folder.ts';
 import { forEachAtOnce, type Location } from './location.ts';

@@ -13,10 +13,10 @@ import {
   type DataDirectorySpec,
   openDataDirectory,
 } from '../../../ensemble/storage/data-directory.ts';
-import { refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
-import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
 import type { ReplicaDirectories } from '../../../ensemble/storage/replica-place.ts';
 import { wallMs } from '../../../kit/clock.ts';
+import { refuseIfInUse } from '../../../kit/files/directory-lock.ts';
+import { DirectoryInUseError } from '../../../kit/files/storage-errors.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { wholeProcess } from '../../../kit/whole-process.ts';
 import { removeLinks, restoreInPlace } from './folder.ts';

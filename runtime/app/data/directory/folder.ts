@@ -14,10 +14,10 @@ import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isSystemError } from '../../../../core/kit/errors.ts';
 import { isWhole } from '../../../../core/kit/properties.ts';
-import { lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
-import { DataDirectoryError } from '../../../ensemble/storage/errors.ts';
-import { nodeFileSystem, readFully, replaceFile, writeFully } from '../../../ensemble/storage/file-system.ts';
 import { wallMs } from '../../../kit/clock.ts';
+import { lockDirectory } from '../../../kit/files/directory-lock.ts';
+import { nodeFileSystem, readFully, replaceFile, writeFully } from '../../../kit/files/file-system.ts';
+import { DataDirectoryError } from '../../../kit/files/storage-errors.ts';
 
 export const MANIFEST_FILE = 'threadkeeper.backup';
 export const PARTIAL_FOLDER = 'backup.partial';

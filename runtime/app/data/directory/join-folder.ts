@@ -21,12 +21,12 @@ import net from 'node:net';
 import { join } from 'node:path';
 import { isSystemError } from '../../../../core/kit/errors.ts';
 import { READABLE_LETTER } from '../../../compat/events/data-format.ts';
-import { prepareSocketDirectory, removeSocket, shortPathOf } from '../../../ensemble/admin/admin-sockets.ts';
 import { listen } from '../../../ensemble/net/sockets.ts';
 import { makePrivateDirectory } from '../../../ensemble/storage/data-directory.ts';
-import { DataDirectoryError, systemCodeOf } from '../../../ensemble/storage/errors.ts';
+import { prepareSocketDirectory, removeSocket, shortPathOf } from '../../../kit/admin/admin-sockets.ts';
 import { sharedNs } from '../../../kit/clock.ts';
 import { lacksSockets } from '../../../kit/disk-traits.ts';
+import { DataDirectoryError, systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
 
 export const JOIN_FOLDER = '.join';

@@ -3,9 +3,9 @@
 import { dirname, join } from 'node:path';
 import { offsetAfterRestore } from '../../../../core/events/records/restore-offset.ts';
 import type { Restore } from '../../../../core/hooks/steps.ts';
-import { DataDirectoryError } from '../../../ensemble/storage/errors.ts';
-import { nodeFileSystem, readSmallFile, replaceFile } from '../../../ensemble/storage/file-system.ts';
 import { wallMs } from '../../../kit/clock.ts';
+import { nodeFileSystem, readSmallFile, replaceFile } from '../../../kit/files/file-system.ts';
+import { DataDirectoryError } from '../../../kit/files/storage-errors.ts';
 import type { Manifest } from './folder.ts';
 
 /** No topic can have this name. */

@@ -11,9 +11,6 @@ import { parseTopic } from '../../../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { toPeerId } from '../../../../core/kit/ids.ts';
 import { checkHistoryFiles, MY_ID_ADVICE, myIdProblem } from '../../../ensemble/storage/data-directory.ts';
-import { refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
-import { DataDirectoryError } from '../../../ensemble/storage/errors.ts';
-import { type FileSystem, nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
 import { readMyId } from '../../../ensemble/storage/my-id.ts';
 import { needsResync } from '../../../ensemble/storage/quarantine.ts';
 import { historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from '../../../ensemble/storage/replica-place.ts';
@@ -30,6 +27,9 @@ import { WRITTEN_FOLDER, WrittenPartitions } from '../../../events/storage/parti
 import { verifyStore } from '../../../events/store/open-store.ts';
 import { STORE_FILE } from '../../../events/store/sqlite-engine.ts';
 import { wallMs } from '../../../kit/clock.ts';
+import { refuseIfInUse } from '../../../kit/files/directory-lock.ts';
+import { type FileSystem, nodeFileSystem } from '../../../kit/files/file-system.ts';
+import { DataDirectoryError } from '../../../kit/files/storage-errors.ts';
 import { MANIFEST_FILE, PARTIAL_FOLDER, readManifest, unfinishedStep } from './folder.ts';
 
 export interface VerifyOptions {

@@ -7,8 +7,8 @@ import type { GeneratorHost } from '../../../../core/events/groups/generator-pla
 import { hasCode } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { READABLE_FORMAT } from '../../../compat/events/data-format.ts';
-import { readVersion } from '../../../ensemble/admin/server-version.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
+import { readVersion } from '../../../kit/package-version.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
 
 export const PROCESSES_PATH = '/threadkeeper/processes';

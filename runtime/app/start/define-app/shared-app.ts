@@ -20,7 +20,7 @@ import { getEnvironmentData, threadId } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { AdminClient } from '../../../ensemble/admin/admin-client.ts';
+import { AdminClient } from '../../../kit/admin/admin-client.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
 import { phases } from '../../../kit/plugin-phases.ts';

@@ -4,7 +4,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type AdminAnswer, AdminRequests } from '../../../ensemble/admin/admin-requests.ts';
+import { type AdminAnswer, AdminRequests } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { raceAbort, until } from '../../../kit/race-abort.ts';

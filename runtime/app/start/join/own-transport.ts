@@ -15,7 +15,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { JSON_LEVELS_MAX } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { TransientSet } from '../../../../core/kit/transient-map.ts';
-import { readParams } from '../../../ensemble/admin/admin-requests.ts';
+import { readParams } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { raceAbort, until } from '../../../kit/race-abort.ts';

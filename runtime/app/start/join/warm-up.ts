@@ -7,9 +7,9 @@ import { skipIfTooLarge, ZnodeTooLarge } from '../../../compat/app/older-owner.t
 import { ensemblePorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import { readSecurity } from '../../../ensemble/security/read-security.ts';
 import { checkDataDirectory } from '../../../ensemble/storage/data-directory.ts';
-import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import { pipelineSeams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
+import { systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { checkPipelines } from '../../../pipelines/base/config/check-pipelines.ts';
 import { startPoolsEarly } from '../../../pipelines/base/handler/handler-pool.ts';

@@ -2,9 +2,9 @@
 
 import type { MessagePort } from 'node:worker_threads';
 import { ConfigError, type ConfigProblem, EnsembleError, PluginError } from '../../../../core/kit/errors.ts';
-import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
 import type { SpanIds } from '../../../kit/active-span.ts';
 import { fromPlainError, type PlainError, toPlainError } from '../../../kit/bus/plain-error.ts';
+import { DirectoryInUseError } from '../../../kit/files/storage-errors.ts';
 import type { Log, LogLine } from '../../../kit/logger.ts';
 import type { RunningPorts } from '../../assembly/parts/part.ts';
 import { RuntimeConnectionError } from '../../calls/link/http-link.ts';

@@ -1,7 +1,7 @@
 /** Commands that control the shell itself: history, redo, printwatches, connect, close, quit, version. */
 
 import type { JsonObject } from '../../../app/api/requests/json-shapes.ts';
-import { readVersion } from '../../../ensemble/admin/server-version.ts';
+import { readVersion } from '../../../kit/package-version.ts';
 import { type Command, type CommandResult, type CommandTable, operand, parseNumber } from '../command.ts';
 import { usageError } from '../command-error.ts';
 import { splitWords } from '../command-line.ts';

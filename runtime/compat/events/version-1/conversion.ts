@@ -24,7 +24,6 @@ import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-heade
 import { emptyBatch } from '../../../../core/events/log/partition/empty-batch.ts';
 import { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
 import { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
-import { readFully } from '../../../ensemble/storage/file-system.ts';
 import { settled } from '../../../events/storage/partition/group-sync.ts';
 import type { Takeover } from '../../../events/storage/partition/recovery.ts';
 import type { CleanupOffsets } from '../../../events/storage/partition/sealing.ts';
@@ -32,6 +31,7 @@ import { Segment } from '../../../events/storage/partition/segment.ts';
 import { SegmentDraft } from '../../../events/storage/partition/segment-draft.ts';
 import { compressBatch } from '../../../events/storage/records/batch-compression.ts';
 import { EpochFencedError } from '../../../events/storage/segments/errors.ts';
+import { readFully } from '../../../kit/files/file-system.ts';
 import { recordsOf } from './batch-body.ts';
 import { type Scanned, SegmentScan } from './segment-scan.ts';
 

@@ -13,9 +13,9 @@ import {
   MAGIC_BYTES,
   readBatchHeader,
 } from '../../../../core/compat/version-1/batch-header.ts';
-import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
 import { PAGE_BYTES, UNREADABLE } from '../../../events/storage/partition/batch-scan.ts';
 import { ChunkReader } from '../../../events/storage/segments/chunk-reader.ts';
+import type { FileSystem } from '../../../kit/files/file-system.ts';
 
 export type Scanned =
   | { readonly type: 'batch'; readonly header: BatchHeader; readonly bytes: Buffer }

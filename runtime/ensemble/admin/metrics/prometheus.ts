@@ -11,9 +11,9 @@ import { getHeapStatistics } from 'node:v8';
 import type { Summary } from '../../../../core/ensemble/server/summary.ts';
 import { bySubject, finding, type JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import { incidentsOf } from '../../../../core/kit/findings/incidents.ts';
+import { readVersion } from '../../../kit/package-version.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
 import { type ReplicaView, serverState } from '../replica-view.ts';
-import { readVersion } from '../server-version.ts';
 import {
   type AttemptsReport,
   type BackupStatus,

@@ -15,8 +15,8 @@ import {
   readBatchHeader,
 } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { FILE_MISSING, FILE_SHORT } from '../../../../core/events/records/loss.ts';
-import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
-import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
+import type { FileSystem } from '../../../kit/files/file-system.ts';
+import { systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import { ChunkReader } from '../segments/chunk-reader.ts';
 import type { ReadMemory } from '../segments/read-memory.ts';
 

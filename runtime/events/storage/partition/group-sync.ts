@@ -12,7 +12,7 @@
 
 import { dirname } from 'node:path';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { type FileSystem, type SyncCallback, syncParent } from '../../../ensemble/storage/file-system.ts';
+import { type FileSystem, type SyncCallback, syncParent } from '../../../kit/files/file-system.ts';
 import { SyncFailedError } from '../segments/errors.ts';
 import type { Segment } from './segment.ts';
 

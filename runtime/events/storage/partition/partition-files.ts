@@ -34,14 +34,8 @@ import {
   type SyncedEnd,
 } from '../../../../core/events/log/partition/synced-end.ts';
 import { OffsetRanges } from '../../../../core/events/records/offset-ranges.ts';
-import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
-import {
-  type FileSystem,
-  placeFile,
-  readSmallFile,
-  replaceFile,
-  writeFully,
-} from '../../../ensemble/storage/file-system.ts';
+import { type FileSystem, placeFile, readSmallFile, replaceFile, writeFully } from '../../../kit/files/file-system.ts';
+import { systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import { EpochFencedError, ForeignPartitionError } from '../segments/errors.ts';
 
 export interface PartitionFilesOptions {

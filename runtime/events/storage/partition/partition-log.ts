@@ -33,8 +33,8 @@ import { encodeMarker, type TransactionMarker } from '../../../../core/events/re
 import { invariant } from '../../../../core/kit/assert.ts';
 import { isError } from '../../../../core/kit/errors.ts';
 import { convertPartition } from '../../../compat/events/version-1/conversion.ts';
-import { StorageError } from '../../../ensemble/storage/errors.ts';
-import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
+import type { FileSystem } from '../../../kit/files/file-system.ts';
+import { StorageError } from '../../../kit/files/storage-errors.ts';
 import { compressBatch, decompress } from '../records/batch-compression.ts';
 import { DiskFullError, OffsetOutOfRangeError, RefusedBatchError, writeError } from '../segments/errors.ts';
 import type { ReadMemory } from '../segments/read-memory.ts';

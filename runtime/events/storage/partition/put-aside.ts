@@ -1,7 +1,7 @@
 /** Keeps what recovery cuts off a segment, in a file next to it that the log never reads or removes. */
 
 import { lengthWithoutZeros } from '../../../../core/ensemble/jute/txn-log.ts';
-import { type FileSystem, readFully, replaceFile } from '../../../ensemble/storage/file-system.ts';
+import { type FileSystem, readFully, replaceFile } from '../../../kit/files/file-system.ts';
 
 const CHUNK_BYTES = 1 << 20;
 

@@ -24,7 +24,7 @@ import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partitio
 import { markersIn, type PlacedMarker } from '../../../../core/events/log/partition/synced-end.ts';
 import { FILE_MISSING, type Loss, lossIn } from '../../../../core/events/records/loss.ts';
 import { readMarker } from '../../../../core/events/records/transaction-marker.ts';
-import { writeFully } from '../../../ensemble/storage/file-system.ts';
+import { writeFully } from '../../../kit/files/file-system.ts';
 import { EpochFencedError } from '../segments/errors.ts';
 import type { FoundBatch } from './batch-scan.ts';
 import { settled, syncFolders } from './group-sync.ts';

@@ -17,7 +17,7 @@ import type { AbortedTransaction } from '../../../../core/events/log/partition/t
 import { FILE_SHORT } from '../../../../core/events/records/loss.ts';
 import { batchOf } from '../../../../core/events/records/record-batch-writer.ts';
 import { type RecordView, recordsIn } from '../../../../core/events/records/record-view.ts';
-import type { SyncCallback } from '../../../ensemble/storage/file-system.ts';
+import type { SyncCallback } from '../../../kit/files/file-system.ts';
 import { compressBatch, decompress } from '../records/batch-compression.ts';
 import { ScanMemory } from '../segments/read-memory.ts';
 import type { Damage, FoundBatch } from './batch-scan.ts';

@@ -9,7 +9,7 @@
 import { nextOffsetOf, readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { NO_TIME_MS, type SegmentFacts } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
-import { type SyncCallback, writeFully } from '../../../ensemble/storage/file-system.ts';
+import { type SyncCallback, writeFully } from '../../../kit/files/file-system.ts';
 import { Segment, type SegmentOptions } from './segment.ts';
 
 export type DraftFacts = Pick<SegmentFacts, 'baseOffset' | 'cleanTo' | 'atMs'>;

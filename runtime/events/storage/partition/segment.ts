@@ -10,8 +10,8 @@ import {
   type SegmentFacts,
 } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
-import { readFully, writeFully } from '../../../ensemble/storage/file-system.ts';
 import { Preallocation } from '../../../ensemble/storage/preallocation.ts';
+import { readFully, writeFully } from '../../../kit/files/file-system.ts';
 import { BatchScan, type ScanOptions } from './batch-scan.ts';
 import { type PartitionFiles, quietly } from './partition-files.ts';
 

@@ -14,7 +14,7 @@ import {
   type SyncedEndHeader,
 } from '../../../../core/events/log/partition/synced-end.ts';
 import { crc32 } from '../../../../core/kit/crc32.ts';
-import { writeFully } from '../../../ensemble/storage/file-system.ts';
+import { writeFully } from '../../../kit/files/file-system.ts';
 import { type PartitionFiles, quietly } from './partition-files.ts';
 
 export class SyncedEndWriter {

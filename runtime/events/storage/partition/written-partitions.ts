@@ -5,7 +5,7 @@
 
 import { checkName } from '../../../../core/events/topics/names.ts';
 import type { TopicPartition } from '../../../../core/events/topics/outcome.ts';
-import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
+import type { FileSystem } from '../../../kit/files/file-system.ts';
 import { settled } from './group-sync.ts';
 import { PartitionFiles, quietly } from './partition-files.ts';
 

@@ -5,8 +5,8 @@
  * those. Any other error is thrown.
  */
 
-import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
-import { type FileSystem, readFully } from '../../../ensemble/storage/file-system.ts';
+import { type FileSystem, readFully } from '../../../kit/files/file-system.ts';
+import { systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import type { ReadMemory } from './read-memory.ts';
 
 export interface ChunkOptions {

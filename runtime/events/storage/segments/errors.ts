@@ -4,7 +4,7 @@
  */
 
 import type { Refusal } from '../../../../core/events/log/partition/refusal.ts';
-import { StorageError, systemCodeOf } from '../../../ensemble/storage/errors.ts';
+import { StorageError, systemCodeOf } from '../../../kit/files/storage-errors.ts';
 
 /** A segment could not be written. Nothing of the batch is in the log. */
 export class SegmentWriteError extends StorageError {

@@ -3,7 +3,7 @@
  * pages, so that a large one is never copied, and a small one takes little memory. A removed file can be read while it is open.
  */
 
-import type { FileSystem, SyncCallback } from '../../../ensemble/storage/file-system.ts';
+import type { FileSystem, SyncCallback } from '../../../kit/files/file-system.ts';
 
 const PAGE_BYTES = 64 << 10;
 const NOTHING = Buffer.alloc(0);

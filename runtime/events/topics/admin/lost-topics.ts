@@ -6,7 +6,7 @@
 import { deadLetterTopicOf, OWN_TOPICS_PATH, stateTopicOf, topicPath } from '../../../../core/events/topics/names.ts';
 import { isBeingDeleted, parseTopic } from '../../../../core/events/topics/topic-settings.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
-import { nodeFileSystem as files } from '../../../ensemble/storage/file-system.ts';
+import { nodeFileSystem as files } from '../../../kit/files/file-system.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import { growTopic } from './topic-growth.ts';
 import { keepSettings } from './topic-znodes.ts';

@@ -3,10 +3,10 @@
  * events must survive that, as they would on a disk. Load this file only for such an ensemble, because it imports all of storage.
  */
 
-import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
 import { makeLinkPorts } from '../../../kit/bus/link-ports.ts';
 import { openPortLink } from '../../../kit/bus/port-link.ts';
 import { wallMs } from '../../../kit/clock.ts';
+import type { FileSystem } from '../../../kit/files/file-system.ts';
 import type { Log } from '../../../kit/logger.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { KafkaService, KafkaServiceOptions } from '../../broker/kafka-service.ts';

@@ -20,10 +20,10 @@ import type { ConfiguredPlugin, Plugin } from '../../../../core/hooks/define.ts'
 import { type Deadline, HookTable, type StepKind, type StepTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { ConfigError, PluginError } from '../../../../core/kit/errors.ts';
-import { readVersion } from '../../../ensemble/admin/server-version.ts';
 import { logPluginErrors } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { importDefault } from '../../../kit/default-export.ts';
+import { readVersion } from '../../../kit/package-version.ts';
 import { awaitPluginHook, importingHandler, reportingImport, reportingWait } from '../../../kit/plugin-phases.ts';
 import { builtInUrl } from './built-in.ts';
 import { checkOptions, filledOptions, type OptionsLocation } from './check-options.ts';

@@ -4,15 +4,15 @@ import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import net from 'node:net';
 import { json, number } from '../../../../../core/kit/fields.ts';
-import { AdminClient } from '../../../../../runtime/ensemble/admin/admin-client.ts';
+import { type AdminServer, openAdminServer } from '../../../../../runtime/ensemble/admin/admin-server.ts';
+import { AdminClient } from '../../../../../runtime/kit/admin/admin-client.ts';
 import {
   ADMIN_CONNECTIONS_MAX,
   ADMIN_LINE_MAX,
   ADMIN_REQUESTS_MAX,
-} from '../../../../../runtime/ensemble/admin/admin-protocol.ts';
-import { AdminRequests, answered, streamed } from '../../../../../runtime/ensemble/admin/admin-requests.ts';
-import { type AdminServer, openAdminServer } from '../../../../../runtime/ensemble/admin/admin-server.ts';
-import { socketPathOf } from '../../../../../runtime/ensemble/admin/admin-sockets.ts';
+} from '../../../../../runtime/kit/admin/admin-protocol.ts';
+import { AdminRequests, answered, streamed } from '../../../../../runtime/kit/admin/admin-requests.ts';
+import { socketPathOf } from '../../../../../runtime/kit/admin/admin-sockets.ts';
 import { askAdmin } from '../../../../support/ask-admin.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { assert, suite } from '../../../../support/suite.ts';

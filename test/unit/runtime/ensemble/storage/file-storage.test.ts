@@ -3,16 +3,16 @@ import { adler32 } from '../../../../../core/ensemble/jute/adler32.ts';
 import { SnapshotWriter } from '../../../../../core/ensemble/tree/snapshot-writer.ts';
 import { toEpoch, toZxid } from '../../../../../core/kit/zxid.ts';
 import { ENSEMBLE_DEFAULTS } from '../../../../../runtime/ensemble/replica/ensemble-config.ts';
+import { LOG_TEMPORARY } from '../../../../../runtime/ensemble/storage/file-names.ts';
+import { meteredFileSystem, openReplicaFiles } from '../../../../../runtime/ensemble/storage/file-storage.ts';
+import type { RecoveredState, SnapshotSink } from '../../../../../runtime/ensemble/storage/replica-storage.ts';
+import { nodeFileSystem } from '../../../../../runtime/kit/files/file-system.ts';
 import {
   LogFencedError,
   SnapshotUnusableError,
   StorageWriteError,
   TruncateImpossibleError,
-} from '../../../../../runtime/ensemble/storage/errors.ts';
-import { LOG_TEMPORARY } from '../../../../../runtime/ensemble/storage/file-names.ts';
-import { meteredFileSystem, openReplicaFiles } from '../../../../../runtime/ensemble/storage/file-storage.ts';
-import { nodeFileSystem } from '../../../../../runtime/ensemble/storage/file-system.ts';
-import type { RecoveredState, SnapshotSink } from '../../../../../runtime/ensemble/storage/replica-storage.ts';
+} from '../../../../../runtime/kit/files/storage-errors.ts';
 import { faultyDisk, ReplicaDirectory, TestReplica } from '../../../../support/storage.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../support/temporary-directory.ts';

@@ -6,10 +6,10 @@ import { SnapshotWriter } from '../../../../../core/ensemble/tree/snapshot-write
 import { CompactedError, EnsembleError } from '../../../../../core/kit/errors.ts';
 import { JuteWriter } from '../../../../../core/kit/jute-writer.ts';
 import { epochOf, firstZxidOf, makeZxid, toEpoch, toZxid, type Zxid } from '../../../../../core/kit/zxid.ts';
-import { LogCorruptionError } from '../../../../../runtime/ensemble/storage/errors.ts';
-import { type FileSystem, nodeFileSystem } from '../../../../../runtime/ensemble/storage/file-system.ts';
 import { HistoryReader, PastTrees } from '../../../../../runtime/ensemble/storage/history-reader.ts';
 import type { StorageSettings } from '../../../../../runtime/ensemble/storage/storage-settings.ts';
+import { type FileSystem, nodeFileSystem } from '../../../../../runtime/kit/files/file-system.ts';
+import { LogCorruptionError } from '../../../../../runtime/kit/files/storage-errors.ts';
 import { historyIn, ReplicaDirectory, TestReplica } from '../../../../support/storage.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { RandomTxns } from '../../../core/ensemble/tree/random-txns.ts';

@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
 import { toEpoch } from '../../../../../core/kit/zxid.ts';
-import { isDamage } from '../../../../../runtime/ensemble/storage/errors.ts';
-import { nodeFileSystem } from '../../../../../runtime/ensemble/storage/file-system.ts';
 import { quarantine } from '../../../../../runtime/ensemble/storage/quarantine.ts';
+import { nodeFileSystem } from '../../../../../runtime/kit/files/file-system.ts';
+import { isDamage } from '../../../../../runtime/kit/files/storage-errors.ts';
 import { ReplicaDirectory, TestReplica } from '../../../../support/storage.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 

@@ -1,12 +1,12 @@
 import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { DataDirectoryError } from '../../../../../runtime/ensemble/storage/errors.ts';
 import {
   isSessionSecretExposed,
   openSessionSecret,
   readSessionSecret,
   SESSION_SECRET_FILE,
 } from '../../../../../runtime/ensemble/storage/session-secret.ts';
+import { DataDirectoryError } from '../../../../../runtime/kit/files/storage-errors.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../support/temporary-directory.ts';
 

@@ -2,10 +2,10 @@
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { JOURNAL_FOLDER } from '../../../../../core/events/log/journal-record.ts';
 import { TOPIC_DEFAULTS } from '../../../../../core/events/topics/topic-settings.ts';
-import { type FileSystem, readFully, writeFully } from '../../../../../runtime/ensemble/storage/file-system.ts';
 import { memoryFileSystem } from '../../../../../runtime/events/storage/segments/memory-file-system.ts';
 import { scanTopic } from '../../../../../runtime/events/topics/consume/topic-scan.ts';
 import type { TopicLog } from '../../../../../runtime/events/topics/topic-log.ts';
+import { type FileSystem, readFully, writeFully } from '../../../../../runtime/kit/files/file-system.ts';
 import { CrashDisk } from '../../../../support/crash-disk.ts';
 import { type EventLogParts, EventLogWorld } from '../../../../support/event-log-world.ts';
 import { eventually } from '../../../../support/eventually.ts';

@@ -2,8 +2,8 @@
 
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { TOPIC_DEFAULTS } from '../../../../../core/events/topics/topic-settings.ts';
-import type { FileSystem } from '../../../../../runtime/ensemble/storage/file-system.ts';
 import { memoryFileSystem } from '../../../../../runtime/events/storage/segments/memory-file-system.ts';
+import type { FileSystem } from '../../../../../runtime/kit/files/file-system.ts';
 import { VirtualClock } from '../../../../../runtime/testing/virtual-clock.ts';
 import { EventLogWorld } from '../../../../support/event-log-world.ts';
 import { assert, suite } from '../../../../support/suite.ts';

@@ -1,8 +1,8 @@
 import { transferHandlers } from 'comlink';
-import { DirectoryInUseError } from '../../../../../runtime/ensemble/storage/errors.ts';
 import { ControlDownError, exposeControl, openControl } from '../../../../../runtime/kit/bus/control.ts';
 import { makeControlPorts } from '../../../../../runtime/kit/bus/control-ports.ts';
 import { fromPlainError, toPlainError } from '../../../../../runtime/kit/bus/plain-error.ts';
+import { DirectoryInUseError } from '../../../../../runtime/kit/files/storage-errors.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const control = suite('bus/control');

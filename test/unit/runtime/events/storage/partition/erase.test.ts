@@ -1,11 +1,11 @@
 /** Erasing records from a partition's files. */
 
 import { readBatchHeader } from '../../../../../../core/events/batch-bytes/batch-header.ts';
-import { type FileSystem, readSmallFile } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../../../../../runtime/events/storage/partition/partition-log.ts';
 import { verifyPartition } from '../../../../../../runtime/events/storage/partition/verify-partition.ts';
 import { compressBatch } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
+import { type FileSystem, readSmallFile } from '../../../../../../runtime/kit/files/file-system.ts';
 import { Prng } from '../../../../../simulation/prng.ts';
 import { CrashDisk } from '../../../../../support/crash-disk.ts';
 import { replaceBytes } from '../../../../../support/file-damage.ts';

@@ -2,9 +2,9 @@
 
 import { OffsetJumps } from '../../../../../../core/events/records/offset-jumps.ts';
 import { offsetAfterRestore } from '../../../../../../core/events/records/restore-offset.ts';
-import type { FileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { verifyPartition } from '../../../../../../runtime/events/storage/partition/verify-partition.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
+import type { FileSystem } from '../../../../../../runtime/kit/files/file-system.ts';
 import { Prng } from '../../../../../simulation/prng.ts';
 import { CrashDisk } from '../../../../../support/crash-disk.ts';
 import { eventually } from '../../../../../support/eventually.ts';

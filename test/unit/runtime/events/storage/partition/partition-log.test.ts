@@ -1,4 +1,3 @@
-import type { FileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { compressBatch } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
 import {
   EpochFencedError,
@@ -6,6 +5,7 @@ import {
   OffsetOutOfRangeError,
 } from '../../../../../../runtime/events/storage/segments/errors.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
+import type { FileSystem } from '../../../../../../runtime/kit/files/file-system.ts';
 import { batch, batchesOf, contentOf, openLog, store, TIME_MS } from '../../../../../support/partition-records.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 

@@ -3,9 +3,9 @@
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { type CommitFault, MapZnodes } from '../../../../../../runtime/app/testing.ts';
-import type { FileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
 import { TopicInUseError } from '../../../../../../runtime/events/topics/admin/topic-deletion.ts';
+import type { FileSystem } from '../../../../../../runtime/kit/files/file-system.ts';
 import { EventLogWorld } from '../../../../../support/event-log-world.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { assert, suite } from '../../../../../support/suite.ts';

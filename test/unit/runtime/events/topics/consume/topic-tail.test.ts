@@ -4,7 +4,6 @@
 import { join } from 'node:path';
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
-import { nodeFileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
 import {
   TAIL_LAST_MAX,
@@ -12,6 +11,7 @@ import {
   tailTopic,
 } from '../../../../../../runtime/events/topics/consume/topic-tail.ts';
 import type { TopicLog } from '../../../../../../runtime/events/topics/topic-log.ts';
+import { nodeFileSystem } from '../../../../../../runtime/kit/files/file-system.ts';
 import { damageLog } from '../../../../../support/damaged-log.ts';
 import { EventLogWorld } from '../../../../../support/event-log-world.ts';
 import { eventually } from '../../../../../support/eventually.ts';

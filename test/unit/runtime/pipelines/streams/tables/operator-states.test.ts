@@ -12,8 +12,8 @@ import { readStateEvent, stateEvent } from '../../../../../../core/events/operat
 import type { StateTable } from '../../../../../../core/events/operators/state-table.ts';
 import { StoreDamageError } from '../../../../../../core/events/store/ordered-store.ts';
 import type { ScanStart } from '../../../../../../core/hooks/steps.ts';
-import { nodeFileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { STORE_FILE } from '../../../../../../runtime/events/store/sqlite-engine.ts';
+import { nodeFileSystem } from '../../../../../../runtime/kit/files/file-system.ts';
 import { completeSubscription } from '../../../../../../runtime/pipelines/base/plugins/complete-propagator.ts';
 import {
   OperatorStates,

@@ -15,7 +15,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from '../../../core/kit/crc32.ts';
 import { hasCode } from '../../../core/kit/errors.ts';
-import { userName } from '../../kit/user-name.ts';
+import { userName } from '../user-name.ts';
 
 /**
  * What a runtime is known by: the client port and host of its first replica, without that port its data directory and its project's

@@ -1,4 +1,4 @@
-import { LineSplitter } from '../../../../../runtime/ensemble/admin/line-splitter.ts';
+import { LineSplitter } from '../../../../../runtime/kit/admin/line-splitter.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const splitting = suite('admin/line-splitter');

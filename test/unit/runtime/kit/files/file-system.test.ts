@@ -1,7 +1,7 @@
-import { SyncMode } from '../../../../../runtime/ensemble/storage/file-system.ts';
+import { SyncMode } from '../../../../../runtime/kit/files/file-system.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const pacing = suite('storage/file-system: SyncMode');
+const pacing = suite('kit/file-system: SyncMode');
 
 function inlineOf(syncMode: SyncMode, count: number): number {
   return Array.from({ length: count }, () => syncMode.isInline()).filter(Boolean).length;

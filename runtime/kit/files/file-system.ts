@@ -13,9 +13,9 @@
 import fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { asError, hasCode } from '../../../core/kit/errors.ts';
-import { preciseMs } from '../../kit/clock.ts';
+import { preciseMs } from '../clock.ts';
 import { hasLockFile } from './directory-lock.ts';
-import { systemCodeOf } from './errors.ts';
+import { systemCodeOf } from './storage-errors.ts';
 
 export type SyncCallback = (error: Error | null) => void;
 

@@ -35,9 +35,8 @@
 
 import fs from 'node:fs';
 import { isMainThread, threadId } from 'node:worker_threads';
-import { machineMs } from '../../kit/clock.ts';
-import { periodicChecks } from '../../kit/periodic-checks.ts';
-import { DirectoryInUseError, lacksHardLinks, systemCodeOf } from './errors.ts';
+import { machineMs } from '../clock.ts';
+import { periodicChecks } from '../periodic-checks.ts';
 import {
   bootId,
   isSameProcess,
@@ -47,6 +46,7 @@ import {
   readOrNull,
   thisProcess,
 } from './process-identity.ts';
+import { DirectoryInUseError, lacksHardLinks, systemCodeOf } from './storage-errors.ts';
 
 const PREFIX = 'threadkeeper.lock.';
 const TOUCH_EVERY_MS = 5_000;

@@ -1,0 +1,14 @@
+/** The version of this package, from its package.json. */
+
+import { readFileSync } from 'node:fs';
+import { unpacked } from './unpacked.ts';
+
+export function readVersion(): string {
+  const manifest: unknown = JSON.parse(readFileSync(manifestFile(), 'utf8'));
+  const isManifest = typeof manifest === 'object' && manifest !== null && 'version' in manifest;
+  return isManifest ? String(manifest.version) : 'unknown';
+}
+
+export function manifestFile(): URL {
+  return new URL('../../../package.json', unpacked(import.meta.url));
+}
