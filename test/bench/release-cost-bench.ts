@@ -3,14 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { BuildProcess } from '../support/build-process.ts';
-import {
-  builtRelease,
-  hasFeaturesOf,
-  isAvailable,
-  LAST_RELEASE,
-  manifestOf,
-  THIS_CHECKOUT,
-} from '../support/releases.ts';
+import { builtRelease, isAvailable, LAST_RELEASE, manifestOf, THIS_CHECKOUT } from '../support/releases.ts';
 import { conditions, showConditions } from './conditions.ts';
 import { type BenchOptions, UsageError } from './options.ts';
 import { PROGRAMS } from './release-cost/programs.ts';
@@ -35,14 +28,9 @@ export async function releaseCostBench(options: BenchOptions): Promise<void> {
   ];
   const wanted = Object.keys(PROGRAMS).filter((name) => options.only.split('|').some((part) => name.includes(part)));
   if (wanted.length === 0) throw new UsageError(`--only matches none of ${Object.keys(PROGRAMS).join(', ')}`);
-  const possible = wanted.filter((name) =>
-    [release, change].every((root) => hasFeaturesOf(root, PROGRAMS[name]?.since)),
-  );
   console.log(`## The cost beside a release\n\n${showConditions(conditions(options.directory))}\n`);
-  for (const name of wanted.filter((one) => !possible.includes(one)))
-    console.log(`- Left out, because it needs ${PROGRAMS[name]?.since}: ${name}`);
 
-  const rows = await measureAll([new BuildProcess(SIDE, release), new BuildProcess(SIDE, change)], possible, options);
+  const rows = await measureAll([new BuildProcess(SIDE, release), new BuildProcess(SIDE, change)], wanted, options);
   const head = ['processor time of an event, µs', manifestOf(release).version, manifestOf(change).version, 'ratio'];
   console.log(`\n${markdownTable([head, ...rows.map(cellsOf)])}\n`);
   const dear = rows.filter(({ ratio }) => ratio >= REPORTED_RATIO);

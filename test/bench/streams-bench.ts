@@ -17,7 +17,7 @@ interface Side {
 }
 
 const AIMS = `Aims, as multiples of the time of Kafka Streams: 1× for scan, tumbling, rekeyed, early and filter, 1.3× for process, 1.5× for lookup and 1.7× for join.
-Floors: scan, tumbling, rekeyed and filter write no more bytes than release 0.1.3.`;
+Floors: scan, tumbling, rekeyed and filter write no more bytes than the last release.`;
 
 type Load = Pick<Task, 'load' | 'tenfold'>;
 

@@ -5,7 +5,7 @@ import { type Durations, processorSecondsOf } from '../support/durations.ts';
 import { isInNpmTest, plainName, SOAK } from '../support/test-files.ts';
 import { newerLinesOf } from './node-lines.ts';
 
-/** Beside `npm test`, which has a few seeds of the world: the kills, the power cuts, the rollback, Nexmark and Apache Kafka. */
+/** Beside `npm test`, which has a few seeds of the world: the kills, the power cuts, old data, Nexmark and Apache Kafka. */
 export const ALWAYS = [
   'faults/exactly-once',
   'faults/generators-kill',
@@ -15,7 +15,7 @@ export const ALWAYS = [
   'faults/power-cut',
   'faults/power-cut-positions',
   'interop/kafka-kills',
-  'release/rollback',
+  'release/data-format',
   'scenario/nexmark',
 ];
 
@@ -30,7 +30,7 @@ export const MINUTES = {
 };
 
 /** What is not in the table: install, build, lint, fetches, builds of releases and the comparison. */
-const OTHER_STAGES_SECONDS = { usual: 430, all: 1050 };
+const OTHER_STAGES_SECONDS = { usual: 430, all: 650 };
 /** On two cores. Tests also wait, and the table lacks the time of the processes that they kill. */
 const WALL_PER_PROCESSOR_SECOND = 0.66;
 
@@ -82,7 +82,7 @@ export function selectTests(situation: Situation): Selection {
 }
 
 /** Takes them in order, and passes over each one that is too large for what is left. */
-export function thoseThatFit(names: readonly string[], room: number, sizeOf: (name: string) => number): string[] {
+function thoseThatFit(names: readonly string[], room: number, sizeOf: (name: string) => number): string[] {
   let left = room;
   return names.filter((name) => {
     if (sizeOf(name) > left) return false;

@@ -4,16 +4,15 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, differencesIn } from '../release/oracle/comparison.ts';
-import type { Intended } from '../release/oracle/intended.ts';
 import type { Observation } from '../release/oracle/observations.ts';
 import { planOf } from '../release/oracle/plan.ts';
+import { EMIT_ID } from '../release/oracle/tolerances.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const test = suite('random definitions on threads');
 const PLAYER = join(import.meta.dirname, '../kills/threads-player.js');
-const INTENDED: readonly Intended[] = [[() => true, ['emitid'], 'it names a commit, which depends on the batches']];
 
 function play(seed: number, threads: number): { seen: Observation[]; ends: number } {
   const folder = makeTemporaryDirectory('random-threads');
@@ -41,7 +40,7 @@ for (const seed of seedsToPlay(2))
     let allEnds = 0;
     for (const threads of [1, 3]) {
       const { seen: change, ends } = play(seed, threads);
-      const [first] = differencesIn(plan, { release, change }, INTENDED);
+      const [first] = differencesIn(plan, { release, change }, [EMIT_ID]);
       if (first !== undefined)
         assert.unreachable(
           [`"release" has no threads, and "change" has ${threads}`, ...describe(plan, first)].join('\n'),

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { API, type Symbol as Member, type Project, SymbolFlags } from 'typescript/unstable/sync';
 import { entriesOf, THIS_CHECKOUT } from '../support/releases.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import type { IntendedChange, Verdict } from './intended-change.ts';
 import { TypeComparison } from './type-comparison.ts';
 
 const compilerOptions = {
@@ -34,6 +35,15 @@ export function findTypeBreaks(release: string, change: string): string[] {
     api.close();
     remove();
   }
+}
+
+export function judgeTypeBreaks(breaks: readonly string[], entries: readonly IntendedChange[]): Verdict {
+  const entryFor = (line: string) =>
+    entries.find(({ types }) => types?.some((one) => (typeof one === 'string' ? one === line : one.test(line))));
+  return {
+    problems: breaks.filter((line) => entryFor(line) === undefined),
+    used: breaks.flatMap((line) => entryFor(line) ?? []),
+  };
 }
 
 /** For each specifier, such as `threadkeeper/workflow`, a file that re-exports it. */

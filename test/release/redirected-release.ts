@@ -7,7 +7,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, 
 import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { commandFile, entriesOf, entryFile, manifestOf } from '../support/releases.ts';
-import { BORROWED, SHORTCUTS } from './old-tests.ts';
+import { BORROWED, SHORTCUTS } from './last-manual.ts';
 
 const COPIED = /^(tsconfig\.json|.*\.md|llms\.txt|docs|examples|test)$/;
 const PRODUCT_IMPORT = /^import ([^;]+?) from ['"]((?:\.\.\/|#tested\/)+(?:core|runtime|plugins)\/.+)['"];$/gm;

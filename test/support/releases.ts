@@ -8,12 +8,16 @@ import { makeOnce } from './made-once.ts';
 import { buildPackage, buildPlainModules } from './old-builds.ts';
 
 export const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
-/** The commit of each release, newest first. */
-export const RELEASES = { '0.1.3': '37d40779', '0.1.2': '4450bf31', '0.1.1': '261b4b49', '0.1.0': '7c9b0a44' } as const;
-export type Version = keyof typeof RELEASES;
-export const VERSIONS = Object.keys(RELEASES) as [Version, ...Version[]];
+/** The commit of each release. We compare only with the last one. The others write the old data that has to open. */
+export const RELEASES = {
+  '0.1.4': '54e2a96f7',
+  '0.1.3': '37d40779',
+  '0.1.2': '4450bf31',
+  '0.1.1': '261b4b49',
+  '0.1.0': '7c9b0a44',
+} as const;
 /** The variable may name another commit, or the folder of a built checkout. */
-export const LAST_RELEASE = process.env.LAST_RELEASE ?? RELEASES[VERSIONS[0]];
+export const LAST_RELEASE = process.env.LAST_RELEASE ?? RELEASES['0.1.4'];
 /** The build before 0.1.0. It lacks data format 14, the index of phases and some calls, so it shows how we treat such a process. */
 export const UNNUMBERED = '167dc9f3';
 
@@ -30,21 +34,6 @@ interface Manifest {
 
 export function manifestOf(root: string): Manifest {
   return JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-}
-
-/** The release that a build says it is. One that is not released yet counts as the last release. */
-export function versionOf(root: string): Version {
-  return VERSIONS.find((version) => version === manifestOf(root).version) ?? VERSIONS[0];
-}
-
-/** This release and the later ones. */
-export function versionsFrom(version: Version): readonly Version[] {
-  return VERSIONS.slice(0, VERSIONS.indexOf(version) + 1);
-}
-
-/** Whether the build has the features of that release. */
-export function hasFeaturesOf(root: string, version: Version | undefined): boolean {
-  return version === undefined || versionsFrom(version).includes(versionOf(root));
 }
 
 /** The entry points, as keys of `exports` such as `./workflow`. */

@@ -1,10 +1,9 @@
-/** The programs whose cost both builds show. Each runs with a price list of any length, and may use only 0.1.0 or the release of `since`. */
+/** The programs whose cost both builds show. Each runs with a price list of any length, and may use only what the last release has. */
 
 import type { App, AppOptions } from 'threadkeeper';
 import type { CloudEvent, OperatorScope } from 'threadkeeper/plugin';
 import type { From, Stream } from 'threadkeeper/streams';
 import type { Build } from '../../release/behaviour/scene.ts';
-import type { Version } from '../../support/releases.ts';
 import { unchecked } from '../../support/unchecked.ts';
 
 export type Prices = Record<string, { cents: number }>;
@@ -32,7 +31,6 @@ export type Input = {
 };
 
 export interface Program {
-  readonly since?: Version;
   /** With `event`, each event has the list. Otherwise only a first event of the type `list` has it. An `entry` that events only read is longer than a `state`. */
   readonly listIn: 'event' | 'state' | 'entry';
   create(kit: Kit): Running | Promise<Running>;
@@ -107,7 +105,7 @@ function definition(listIn: Program['listIn'], build: (input: Stream<unknown>) =
     const defined = definePipeline('in', (from: From) => build(from('in')).to('out'));
     return { handlers: [defined], pipelines: [counting('out', kit)], work: throughPipelines('in', 'out') };
   };
-  return { since: '0.1.2', listIn, create };
+  return { listIn, create };
 }
 
 function runs(define: (workflow: Build['workflow']) => Parameters<Build['workflow']['runsOf']>[1]): Program {

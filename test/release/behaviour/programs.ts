@@ -1,4 +1,4 @@
-/** The seeded programs that both builds play. They may use only what 0.1.0 has, or the release that `since` names. */
+/** The seeded programs that both builds play. They may use only what the last release has. */
 
 import { playApps } from './programs/apps.ts';
 import { playBacklogs } from './programs/backlogs.ts';
@@ -26,14 +26,14 @@ export const PROGRAMS = {
   'stored-deeds': { play: storedBy(playDeeds), seeds: 1, isInRealTime: false },
   'stored-workflows': { play: storedBy(playWorkflows), seeds: 2, isInRealTime: false },
   operators: { play: playOperators, seeds: 6, isInRealTime: false },
-  merges: { play: playMerges, seeds: 4, isInRealTime: false, since: '0.1.1' },
-  rankings: { play: playRankings, seeds: 2, isInRealTime: false, since: '0.1.1' },
-  reprocesses: { play: playReprocesses, seeds: 2, isInRealTime: false, since: '0.1.1' },
+  merges: { play: playMerges, seeds: 4, isInRealTime: false },
+  rankings: { play: playRankings, seeds: 2, isInRealTime: false },
+  reprocesses: { play: playReprocesses, seeds: 2, isInRealTime: false },
   propagators: { play: playPropagators, seeds: 3, isInRealTime: false },
   repeats: { play: playRepeats, seeds: 2, isInRealTime: false },
   apps: { play: playApps, seeds: 1, isInRealTime: true },
   bursts: { play: playBursts, seeds: 2, isInRealTime: true },
-  lags: { play: playLags, seeds: 1, isInRealTime: true, since: '0.1.2' },
+  lags: { play: playLags, seeds: 1, isInRealTime: true },
 } as const;
 
 export type ProgramName = keyof typeof PROGRAMS;

@@ -1,9 +1,9 @@
 /** Compares what two builds have shown for one plan, and describes the first difference. */
 
-import type { Intended } from './intended.ts';
 import type { Observation } from './observations.ts';
 import { type Definition, MOVES, type Move, type Plan } from './plan.ts';
 import { codeOf } from './steps.ts';
+import type { Tolerance } from './tolerances.ts';
 
 const SHOWN_LINES = 3;
 
@@ -29,9 +29,9 @@ export interface Seen {
 }
 
 /** One for each subject that differs, the earliest first. */
-export function differencesIn(plan: Plan, seen: Seen, intended: readonly Intended[]): Difference[] {
-  const release = linesOf(plan, seen.release, intended);
-  const change = linesOf(plan, withoutSavedCalls(seen), intended);
+export function differencesIn(plan: Plan, seen: Seen, tolerances: readonly Tolerance[]): Difference[] {
+  const release = linesOf(plan, seen.release, tolerances);
+  const change = linesOf(plan, withoutSavedCalls(seen), tolerances);
   const differences = [...new Set([...release.keys(), ...change.keys()])].flatMap((name) => {
     const [old, now] = [release.get(name) ?? [], change.get(name) ?? []];
     const differs = (at: number) => old[at]?.move !== now[at]?.move || old[at]?.text !== now[at]?.text;
@@ -65,12 +65,12 @@ function withoutSavedCalls({ release, change }: Seen): readonly Observation[] {
 }
 
 /** By definition and subject. */
-function linesOf(plan: Plan, seen: readonly Observation[], intended: readonly Intended[]): Map<string, Line[]> {
+function linesOf(plan: Plan, seen: readonly Observation[], tolerances: readonly Tolerance[]): Map<string, Line[]> {
   const subjects = new Map<string, Line[]>();
   const unordered = new Set<Line[]>();
   for (const one of seen) {
     const definition = plan.definitions.find(({ name }) => name === one.definition);
-    const free = intended.filter(([where]) => definition && where(definition, one)).map(([, fields]) => fields);
+    const free = tolerances.filter(({ where }) => definition && where(definition, one)).map(({ fields }) => fields);
     if (free.includes('all')) continue;
     const fields = Object.entries(one.fields).filter(([name]) => !free.flat().includes(name));
     const name = JSON.stringify([one.definition, `${one.kind}s ${one.subject}`]);

@@ -3,25 +3,25 @@
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeOnce } from '../../support/made-once.ts';
-import { type Version, versionOf } from '../../support/releases.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
+import { INTENDED_CHANGES } from '../intended-changes.ts';
 import { describe, describeDefinition, differencesIn, type Seen } from './comparison.ts';
-import { intendedFrom } from './intended.ts';
 import type { Observation } from './observations.ts';
 import { type Plan, planOf } from './plan.ts';
 import { PlayerProcess } from './player-process.ts';
+import { BY_TIMING } from './tolerances.ts';
 
 /** What the release has seen in each half. */
 type Halves = readonly [readonly Observation[], readonly Observation[]];
 
 const [SEEN, DATA] = ['seen.json', 'data'];
+const TOLERANCES = [...BY_TIMING, ...INTENDED_CHANGES.flatMap(({ oracle = [] }) => oracle)];
 
 export class Oracle {
   /** How many observations of each kind the release has had. */
   readonly counts = new Map<Observation['kind'], number>();
   readonly #release: PlayerProcess;
   readonly #change: PlayerProcess;
-  readonly #version: Version;
   readonly #recordings: string | null;
 
   /**
@@ -31,19 +31,18 @@ export class Oracle {
   constructor({ release, change }: { readonly release: string; readonly change: string }, recordings: string | null) {
     this.#release = new PlayerProcess(release);
     this.#change = new PlayerProcess(change);
-    this.#version = versionOf(release);
     this.#recordings = recordings;
   }
 
   /** Make one call at a time. @returns the lines that describe the seed's failure, or none */
   async check(seed: number): Promise<string[]> {
-    const plan = planOf(seed, this.#version);
+    const plan = planOf(seed);
     const { path, remove } = makeTemporaryDirectory('oracle');
     process.once('exit', remove);
     try {
       const seen = await this.#play(plan, path);
       for (const { kind } of seen.release) this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
-      const [first] = differencesIn(plan, seen, intendedFrom(this.#version));
+      const [first] = differencesIn(plan, seen, TOLERANCES);
       return first === undefined ? [] : describe(plan, first);
     } catch (error) {
       return [...plan.definitions.flatMap((one) => describeDefinition(plan, one)), ...String(error).split('\n')];

@@ -7,7 +7,6 @@
 
 import type { EventInit } from 'threadkeeper/plugin';
 import { Prng } from '../../simulation/prng.ts';
-import { VERSIONS, type Version } from '../../support/releases.ts';
 import { HOUR_MS, type Outline, someOf } from './random-arguments.ts';
 import { drawEvents, FAR_AHEAD_MS, type Input, KEYS, ROUND_UNITS, START_MS } from './random-events.ts';
 import { drawSteps } from './random-steps.ts';
@@ -66,8 +65,6 @@ export interface Definition {
 
 export interface Plan {
   readonly seed: number;
-  /** It has only the steps of this release. */
-  readonly version: Version;
   /** The first half ends with SIGKILL. */
   readonly isKilled: boolean;
   /** The release writes the data, and each build continues on a copy. Otherwise each build has both halves to itself. */
@@ -77,27 +74,25 @@ export interface Plan {
 
 /** What all definitions of a plan share. */
 interface Frame {
-  readonly isModern: boolean;
   readonly isKilled: boolean;
   readonly hasThreads: boolean;
 }
 
-export function planOf(seed: number, version: Version = VERSIONS[0]): Plan {
+export function planOf(seed: number): Plan {
   const dice = new Prng(seed);
-  const isModern = version !== '0.1.2';
-  const isKilled = isModern && [3, 4].includes(seed % 8);
-  const frame = { isModern, isKilled, hasThreads: isModern && seed % 5 === 2 };
+  const isKilled = [3, 4].includes(seed % 8);
+  const frame = { isKilled, hasThreads: seed % 5 === 2 };
   const names = Array.from({ length: DEFINITIONS }, (_, at) => `flow${at + 1}`);
   const definitions = names.map((name) => drawDefinition(dice.fork(), name, frame));
-  return { seed, version, isKilled, changesBuild: seed % 2 === 0, definitions };
+  return { seed, isKilled, changesBuild: seed % 2 === 0, definitions };
 }
 
-function drawDefinition(dice: Prng, name: string, { isModern, isKilled, hasThreads }: Frame): Definition {
+function drawDefinition(dice: Prng, name: string, { isKilled, hasThreads }: Frame): Definition {
   const idles = dice.chance(0.04);
   const unitMs = idles ? IDLE_UNIT_MS : dice.pick(UNITS_MS);
-  const size = isModern && !idles ? dice.pick(SIZES) : 1;
+  const size = !idles ? dice.pick(SIZES) : 1;
   const isSpread = !idles && dice.chance(hasThreads ? 0.5 : 0.3);
-  const isDashboard = isModern && dice.chance(0.3);
+  const isDashboard = dice.chance(0.3);
   const topics = ['a', 'b', 'c'].slice(0, isSpread || idles ? 1 : dice.pick(isDashboard ? [1, 1, 2] : [1, 2, 2, 3]));
   const drawn = topics.map((letter) => drawInput(dice, `${name}-${letter}`));
   const sources = drawn.flatMap((input) => drawSources(dice, input, { unitMs, idles }));
@@ -105,7 +100,7 @@ function drawDefinition(dice: Prng, name: string, { isModern, isKilled, hasThrea
   const settings = drawSettings(dice, name, keeps);
   const blocks = !keeps && settings.handling.onPoison === 'stop';
   const failing = dice.pick([0, 0.15, 0.4]);
-  const outline: Outline = { isModern, unitMs, size, sources, isSpread, keeps, isDashboard, blocks, failing };
+  const outline: Outline = { unitMs, size, sources, isSpread, keeps, isDashboard, blocks, failing };
   const { steps, regroups, rowTopics, groupsRows, hasClock, kept } = drawSteps(dice, outline);
   const isMerged = topics.length > 1 || regroups;
   const partitions = () => (isSpread ? dice.between(2, 4) : isMerged && !idles ? dice.between(1, 3) : 1);

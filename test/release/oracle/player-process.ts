@@ -24,12 +24,12 @@ export class PlayerProcess {
   }
 
   /** @throws if the app fails or hangs */
-  async play({ seed, version, isKilled }: Plan, half: Half, folder: string): Promise<readonly Observation[]> {
+  async play({ seed, isKilled }: Plan, half: Half, folder: string): Promise<readonly Observation[]> {
     this.#running ??= this.#start();
     const { child, ended } = this.#running;
     const will = isKilled && half === 0 ? `${folder}.json` : null;
     this.#log = '';
-    child.send({ seed, version, half, folder, will } satisfies Order);
+    child.send({ seed, half, folder, will } satisfies Order);
     const answered = once(child, 'message', { signal: AbortSignal.timeout(HALF_MAX_MS) });
     const [answer] = await Promise.race([answered.catch(() => ['hangs']), ended.then(() => ['fails'])]);
     if (typeof answer !== 'string') return answer;

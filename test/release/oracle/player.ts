@@ -2,7 +2,6 @@
 
 import { writeFileSync } from 'node:fs';
 import { setEnvironmentData } from 'node:worker_threads';
-import type { Version } from '../../support/releases.ts';
 import { loadBuild } from './build.ts';
 import { castOf, SCRIPT, scriptOf } from './cast.ts';
 import type { Observation } from './observations.ts';
@@ -11,8 +10,6 @@ import { playHalf } from './play.ts';
 
 export interface Order {
   readonly seed: number;
-  /** The release whose steps the plan has. */
-  readonly version: Version;
   readonly half: Half;
   readonly folder: string;
   /** Where to leave the answer before a kill, as JSON. Null: the app stops. */
@@ -23,8 +20,8 @@ const root = process.argv[2] ?? '';
 const loading = loadBuild(root);
 
 // A call that throws ends this process, which fails its seed.
-process.on('message', async ({ seed, version, half, folder, will }: Order) => {
-  const [build, plan] = [await loading, planOf(seed, version)];
+process.on('message', async ({ seed, half, folder, will }: Order) => {
+  const [build, plan] = [await loading, planOf(seed)];
   const script = scriptOf(root, plan, half);
   setEnvironmentData(SCRIPT, script);
   const beforeStop = (seen: readonly Observation[]): void => {

@@ -8,8 +8,6 @@ export const HOUR_MS = 3_600_000;
 
 /** What is decided before the steps. */
 export interface Outline {
-  /** It may use what 0.1.3 has added. */
-  readonly isModern: boolean;
   readonly unitMs: number;
   /** A large round has this many times the usual events. */
   readonly size: number;
@@ -67,11 +65,6 @@ export class Arguments {
     return someOf(this.dice, { name: `named${this.#names}`, ...options });
   }
 
-  /** Some of these options, which 0.1.2 lacks. */
-  modern(options: object, share: number): Record<string, unknown> {
-    return this.outline.isModern ? someOf(this.dice, options, share) : {};
-  }
-
   fold() {
     return this.dice.pick(FOLDS);
   }
@@ -107,7 +100,7 @@ export class Arguments {
   #aggregate(drawRule: () => object): Call {
     const rules = Array.from({ length: this.dice.between(1, 4) }, (_, at) => [
       `field${at}`,
-      { ...drawRule(), ...this.modern({ where: this.use(['most']) }, 0.25) },
+      { ...drawRule(), ...someOf(this.dice, { where: this.use(['most']) }, 0.25) },
     ]);
     return ['aggregate', Object.fromEntries(rules)];
   }
@@ -120,7 +113,8 @@ export class Arguments {
       { by: 'percentile', of: this.#number(), p: dice.pick([0, 50, 90, 100]) },
       { by: dice.pick(['first', 'last']), of: this.#part() },
       { by: 'collect', of: this.#part(), ...someOf(dice, { max: 2 }) },
-      ...(outline.isModern ? [this.#top(['weight']), this.#top([mayFailOften ? 'amount' : 'weight'])] : []),
+      this.#top(['weight']),
+      this.#top([mayFailOften ? 'amount' : 'weight']),
     ]);
   }
 

@@ -31,20 +31,20 @@ function keptAmong({ dice, outline }: Arguments, streams: readonly Stream[]): re
   const unread = unreadIn(streams);
   const pick = () => dice.pick(dice.chance(0.7) ? unread : streams);
   if (outline.isDashboard) return [...unread, ...(dice.chance(0.2) ? [pick()] : [])];
-  return Array.from({ length: outline.isModern ? dice.pick([1, 1, 2]) : 1 }, pick);
+  return Array.from({ length: dice.pick([1, 1, 2]) }, pick);
 }
 
 function keepOptions(args: Arguments, stream: Stream, at: number): Kept['options'] {
   const mayExpire = !(args.outline.isSpread && isRekeyed(stream));
   return {
-    ...args.modern({ name: `table${at + 1}` }, at === 0 ? 0.5 : 1),
+    ...someOf(args.dice, { name: `table${at + 1}` }, at === 0 ? 0.5 : 1),
     ...someOf(args.dice, { ttlMs: args.span(3, 12) }, mayExpire ? 0.3 : 0),
-    ...args.modern({ historyMs: args.span(2, 30) }, originOf(stream).fitsHistory ? 0.7 : 0),
+    ...someOf(args.dice, { historyMs: args.span(2, 30) }, originOf(stream).fitsHistory ? 0.7 : 0),
   };
 }
 
 function writing(args: Arguments, { at }: Stream): Call {
   const topic = args.dice.chance(0.2) ? { topic: 'checked', schema: 'output' } : 'results';
-  const modern = args.modern({ id: args.use(['digest'], ['undefined']), tombstones: true }, 0.2);
-  return ['to', topic, { ...someOf(args.dice, { type: `s${at}` }), ...modern }];
+  const rare = someOf(args.dice, { id: args.use(['digest'], ['undefined']), tombstones: true }, 0.2);
+  return ['to', topic, { ...someOf(args.dice, { type: `s${at}` }), ...rare }];
 }

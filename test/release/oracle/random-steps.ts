@@ -31,8 +31,8 @@ const RETIMING: readonly string[] = ['window', 'sliding', 'join', 'process'];
 
 const referenceTo = ({ at }: Stream): Reference => ({ stream: at });
 
-function mayEnterWindow({ outline }: Arguments, stream: Stream): boolean {
-  return !(outline.isModern ? valuesUpTo : upTo)(stream).some(({ repeats }) => repeats);
+function mayEnterWindow(stream: Stream): boolean {
+  return !valuesUpTo(stream).some(({ repeats }) => repeats);
 }
 
 type Drafter = (args: Arguments, own: Stream, other: Stream, third: Stream) => Draft | null;
@@ -67,10 +67,12 @@ const DRAFTS: Readonly<Record<string, Drafter>> = {
     calls: [['dedupe', args.options({ by: args.use(['few', 'fewOrNone']), withinMs: args.span(2, 12) })]],
   }),
   window(args, own) {
-    if (!mayEnterWindow(args, own)) return null;
+    if (!mayEnterWindow(own)) return null;
     const kind = args.windowKind();
     const ofKind =
-      'session' in kind ? args.modern({ time: 'start' }, 0.5) : someOf(args.dice, { lateMs: args.span(1, 8) }, 0.4);
+      'session' in kind
+        ? someOf(args.dice, { time: 'start' }, 0.5)
+        : someOf(args.dice, { lateMs: args.span(1, 8) }, 0.4);
     const early = someOf(args.dice, { early: true }, args.outline.isDashboard ? 0.7 : 0.35);
     const options = { ...args.options(), ...early, ...ofKind };
     return {
@@ -89,7 +91,7 @@ const DRAFTS: Readonly<Record<string, Drafter>> = {
     return { calls: [['join', referenceTo(other), options]], others: [other], volume: 2 * own.volume * other.volume };
   },
   lookup(args, _, other) {
-    const by = args.modern({ by: args.use(['groupOrNull']) }, 0.35);
+    const by = someOf(args.dice, { by: args.use(['groupOrNull']) }, 0.35);
     const options = { ...args.options({ ttlMs: args.span(2, 8), historyMs: args.span(1, 6) }), ...by };
     return { calls: [['lookup', referenceTo(other), options]], others: [other], gathers: 'by' in by };
   },
@@ -107,7 +109,7 @@ const DRAFTS: Readonly<Record<string, Drafter>> = {
   },
   tap: (args) => ({ calls: [['tap', args.use(['look'])]] }),
   sliding(args, own) {
-    if (!mayEnterWindow(args, own)) return null;
+    if (!mayEnterWindow(own)) return null;
     const kind = { sliding: { sizeMs: args.span(1, 8) } };
     return {
       calls: [['window', kind, args.options()], args.reversibleResult()],
@@ -133,11 +135,11 @@ const DRAFTS: Readonly<Record<string, Drafter>> = {
 };
 
 const BEFORE_CALLS = ['filter', 'map', 'flatMap', 'keyBy', 'tap', 'mapAsync'];
-const OLD_KINDS = [
+const KINDS = [
   ...['filter', 'map', 'map', 'flatMap', 'keyBy', 'keyBy', 'merge', 'scan', 'dedupe'],
   ...['window', 'window', 'window', 'join', 'lookup', 'combineLatest', 'process'],
+  ...['tap', 'sliding', 'sliding', 'groupBy', 'groupBy', 'join', 'lookup', 'lookup', 'process'],
 ];
-const KINDS = [...OLD_KINDS, 'tap', 'sliding', 'sliding', 'groupBy', 'groupBy', 'join', 'lookup', 'lookup', 'process'];
 const TOTALS = ['window', 'window', 'window', 'sliding', 'groupBy'];
 
 /** The steps so far. */
@@ -187,11 +189,11 @@ export function drawSteps(dice: Prng, outline: Outline): DrawnSteps {
   const args = new Arguments(dice, outline);
   const sketch = new Sketch(args);
   const maybe = (share: number, kinds: readonly string[]) => (dice.chance(share) ? [dice.pick(kinds)] : []);
-  for (const source of outline.isModern ? sketch.open : [])
+  for (const source of sketch.open)
     if (dice.chance(0.15)) sketch.addChain([...maybe(0.6, BEFORE_CALLS), 'mapAsync'], source);
   const added = outline.isDashboard ? dice.pick([0, 0, 1, 2]) : dice.between(1, 7);
   for (const count = sketch.steps.length + added; sketch.steps.length < count; )
-    sketch.add(dice.pick(outline.isModern ? KINDS : OLD_KINDS), sketch.pick());
+    sketch.add(dice.pick(KINDS), sketch.pick());
   const trunks = unreadIn(sketch.open);
   for (let branches = outline.isDashboard ? dice.between(2, 4) : 0; branches > 0; branches -= 1) {
     const before = maybe(0.3, ['keyBy', 'keyBy', 'filter']);

@@ -19,10 +19,10 @@ import type {
 import { assert, suite } from '../../support/suite.ts';
 import { describe, differencesIn } from './comparison.ts';
 import { FAILURES, FUNCTION_NAMES } from './functions.ts';
-import { type Intended, intendedFrom } from './intended.ts';
 import type { Observation } from './observations.ts';
 import { type Definition, type Plan, planOf } from './plan.ts';
 import type { Call } from './steps.ts';
+import { BY_TIMING, type Tolerance } from './tolerances.ts';
 
 const t = suite('release/oracle');
 const PLANS = Array.from({ length: 200 }, (_, at) => planOf(at + 1));
@@ -180,18 +180,6 @@ t('kills meet each step that has waiting values, with and without a change of th
   }
 });
 
-t('the plans for 0.1.2 have nothing that it lacks', () => {
-  const definitions = PLANS.flatMap(({ seed }) => planOf(seed, '0.1.2').definitions);
-  const paths = new Set(definitions.flatMap((one) => callsOf(one).flatMap(pathsOfCall)));
-  const added =
-    /^(tap|groupBy|mapAsync|window.(sliding|time)|aggregate.(top|\w+.where)|lookup.by|to.(id|tombstones)|keep.(name|historyMs))$/;
-  assert.equal(
-    [...paths].filter((path) => added.test(path)),
-    [],
-  );
-  assert.ok(definitions.every(({ threads }) => Math.max(...threads) === 0));
-});
-
 t('half of the seeds change the build, and do so in each of these situations', () => {
   const changing = PLANS.filter(({ changesBuild }) => changesBuild);
   const situations: Record<string, (one: Definition) => boolean> = {
@@ -214,8 +202,8 @@ function output(key: string, fields: Observation['fields'], move = 1): Observati
 }
 
 const [ADA_1, ADA_2, BOB] = [output('ada', { id: 1 }), output('ada', { id: 2 }), output('bob', { id: 3 })];
-const compare = (change: readonly Observation[], intended = intendedFrom('0.1.3')) =>
-  differencesIn(planOf(1), { release: [ADA_1, ADA_2, BOB], change }, intended);
+const compare = (change: readonly Observation[], tolerances = BY_TIMING) =>
+  differencesIn(planOf(1), { release: [ADA_1, ADA_2, BOB], change }, tolerances);
 const subjectsOf = (...args: Parameters<typeof compare>) => compare(...args).map(({ subject }) => subject);
 
 t("a key's order, a missing or added output, an attribute and a later move are differences", () => {
@@ -226,8 +214,8 @@ t("a key's order, a missing or added output, an attribute and a later move are d
   assert.equal(subjectsOf([ADA_1, ADA_2, output('bob', { id: 3 }, 2)]), ['outputs of bob']);
 });
 
-t('the order between keys is no difference, and a line of the table excuses only what it names', () => {
-  const forBob: Intended = [(_, { subject }) => subject === 'of bob', ['type'], 'an example'];
+t('the order between keys is no difference, and a tolerance excuses only what it names', () => {
+  const forBob: Tolerance = { where: (_, { subject }) => subject === 'of bob', fields: ['type'] };
   const typed = [ADA_1, output('ada', { id: 2, type: 'new' }), output('bob', { id: 3, type: 'new' })];
   assert.equal(subjectsOf([BOB, output('ada', { emitid: 'x', id: 1 }), ADA_2]), []);
   assert.equal(subjectsOf(typed, [forBob]), ['outputs of ada']);

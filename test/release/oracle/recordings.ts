@@ -5,7 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 
 /** The modules that only judge what was seen. */
-const JUDGES = /^(check|comparison|intended|reach\.test)\.js$/;
+const JUDGES = /^(check|comparison|tolerances|reach\.test)\.js$/;
 
 /**
  * The folder for the recordings of a built commit, beside that build. They hold for one version of this folder's code. They also hold for

@@ -1,14 +1,11 @@
-/** The verdict on one live program: each delay has to be a listed one. */
+/** The verdict on one live program: each delay has to be an intended change. */
 
-import type { IntendedDelay } from '../exceptions.ts';
+import type { IntendedChange, Verdict } from '../intended-change.ts';
 import type { LiveComparison } from './comparison.ts';
 import { describeDelay } from './delays.ts';
 import type { LiveName } from './programs.ts';
 
-export interface LiveVerdict {
-  readonly problems: readonly string[];
-  /** One for each delay that it has explained. */
-  readonly used: readonly IntendedDelay[];
+export interface LiveVerdict extends Verdict {
   /** How many results the release has. */
   readonly count: number;
 }
@@ -16,10 +13,12 @@ export interface LiveVerdict {
 export async function checkLiveProgram(
   comparison: Pick<LiveComparison, 'play'>,
   program: LiveName,
-  intended: readonly IntendedDelay[],
+  entries: readonly IntendedChange[],
 ): Promise<LiveVerdict> {
   const entryFor = (reader: string) =>
-    intended.find(({ live, readers }) => live.includes(program) && readers.some((one) => one === reader));
+    entries.find(
+      ({ promptness }) => promptness?.programs.includes(program) && promptness.readers.some((one) => one === reader),
+    );
   try {
     const { delays, count } = await comparison.play(program);
     const problems = delays.filter(({ reader }) => entryFor(reader) === undefined).map(describeDelay);

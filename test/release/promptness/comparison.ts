@@ -2,7 +2,6 @@
 
 import { join } from 'node:path';
 import { BuildProcess } from '../../support/build-process.ts';
-import { type Version, versionOf } from '../../support/releases.ts';
 import { type Delay, findDelays, type Timeline } from './delays.ts';
 import type { LiveOrder } from './player.ts';
 import type { LiveName } from './programs.ts';
@@ -16,21 +15,18 @@ export interface Outcome {
 }
 
 export class LiveComparison {
-  readonly #version: Version;
   readonly #release: BuildProcess<LiveOrder, Timeline>;
   readonly #change: BuildProcess<LiveOrder, Timeline>;
 
   /** Both are folders of built packages. */
   constructor(release: string, change: string) {
-    this.#version = versionOf(release);
     this.#release = new BuildProcess(PLAYER, release);
     this.#change = new BuildProcess(PLAYER, change);
   }
 
   /** Make one call at a time. @throws if the program throws or hangs on either build, or has no result on the release */
   async play(program: LiveName): Promise<Outcome> {
-    const order = { program, version: this.#version };
-    const playing = [this.#release.ask(order, program), this.#change.ask(order, program)] as const;
+    const playing = [this.#release.ask({ program }, program), this.#change.ask({ program }, program)] as const;
     await Promise.allSettled(playing);
     const [before, after] = await Promise.all(playing);
     if (before.arrivals.length === 0) throw new Error(`${program} has no result on the release`);

@@ -2,7 +2,6 @@
 
 import type { CloudEvent } from 'threadkeeper/plugin';
 import type { From, Stream } from 'threadkeeper/streams';
-import type { Version } from '../../support/releases.ts';
 import { logIn, ofType, readersOf } from './readers.ts';
 import type { LiveProgram, Setup, Stage } from './stage.ts';
 
@@ -16,7 +15,6 @@ const FLOW = { flow: () => ({ outputs: [{ topic: 'shared', option: 'to', gets: '
 const HOUR_MS = 3_600_000;
 
 interface Feeder {
-  readonly since?: Version;
   readonly readers?: 'all';
   setup(stage: Stage): Setup | Promise<Setup>;
   /** Runs before the first login. */
@@ -101,7 +99,7 @@ function defining(build: (from: From) => Stream<unknown>): Feeder {
     const { definePipeline } = await stage.streams();
     return { handlers: [definePipeline('orders', (from) => build(from).to('shared'))] };
   };
-  return { since: '0.1.2', setup, before: publishing(ORDER) };
+  return { setup, before: publishing(ORDER) };
 }
 
 const IDLE = { idleMs: 1000 };
@@ -146,10 +144,7 @@ const OPERATORS = {
     before: publishing(ORDER),
   },
   'open-day': operating({ use: 'window', options: { ...DAY, ...IDLE } }),
-  'open-day-at-its-start': {
-    ...operating({ use: 'window', options: { ...DAY, ...IDLE } }, AT_ITS_START),
-    since: '0.1.1',
-  },
+  'open-day-at-its-start': operating({ use: 'window', options: { ...DAY, ...IDLE } }, AT_ITS_START),
   'open-session': operating({ use: 'window', options: { session: { gapMs: HOUR_MS }, ...IDLE } }),
 } satisfies Record<string, Feeder>;
 
@@ -165,7 +160,6 @@ const OTHERS = {
     }),
   },
   'merge-with-a-silent-input': {
-    since: '0.1.1',
     setup: () => ({
       topics: { silent: {} },
       pipelines: [
@@ -194,7 +188,7 @@ export const FEEDER_PROGRAMS = Object.fromEntries(
 ) as Readonly<Record<FeederProgram, LiveProgram>>;
 
 function programOf(feeder: Feeder): LiveProgram {
-  const play = async (stage: Stage): Promise<void> => {
+  return async (stage: Stage): Promise<void> => {
     const [readers, own] = [await readersOf(stage, feeder.readers ?? 'main'), await feeder.setup(stage)];
     await stage.start({
       ...own,
@@ -208,5 +202,4 @@ function programOf(feeder: Feeder): LiveProgram {
       await logIn(stage, beat);
     });
   };
-  return { ...(feeder.since && { since: feeder.since }), play };
 }

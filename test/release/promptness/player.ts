@@ -1,14 +1,12 @@
 /** `player.js ROOT` plays live programs on one build: it answers each order of its parent with the timeline. */
 
 import { answerOrders } from '../../support/build-process.ts';
-import type { Version } from '../../support/releases.ts';
 import { loadBuild } from '../behaviour/scene.ts';
 import { LIVE_PROGRAMS, type LiveName } from './programs.ts';
 import { Stage } from './stage.ts';
 
 export interface LiveOrder {
   readonly program: LiveName;
-  readonly version: Version;
 }
 
 const root = process.argv[2] ?? '';
@@ -17,8 +15,8 @@ const loading = loadBuild(root);
 const startMs = performance.now();
 performance.now = () => startMs;
 
-answerOrders(async ({ program, version }: LiveOrder) => {
-  const stage = new Stage({ root, build: await loading, version });
-  await LIVE_PROGRAMS[program].play(stage);
+answerOrders(async ({ program }: LiveOrder) => {
+  const stage = new Stage(root, await loading);
+  await LIVE_PROGRAMS[program](stage);
   return await stage.close();
 });

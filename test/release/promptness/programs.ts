@@ -1,4 +1,4 @@
-/** The live programs that both builds play. They may use only what 0.1.0 has, or the release that `since` names. */
+/** The live programs that both builds play. They may use only what the last release has. */
 
 import { FEEDER_PROGRAMS } from './feeders.ts';
 import type { LiveProgram } from './stage.ts';
@@ -6,12 +6,12 @@ import { playDefinitions, playMergedJoin, playWindowsOfWindows } from './streams
 import { playHandlers, playJobs, playWorkflows } from './work.ts';
 
 const OTHER_PROGRAMS = {
-  handlers: { play: playHandlers },
-  jobs: { play: playJobs },
-  workflows: { play: playWorkflows },
-  'windows-of-windows': { play: playWindowsOfWindows },
-  'merged-join': { play: playMergedJoin, since: '0.1.1' },
-  definitions: { play: playDefinitions, since: '0.1.2' },
+  handlers: playHandlers,
+  jobs: playJobs,
+  workflows: playWorkflows,
+  'windows-of-windows': playWindowsOfWindows,
+  'merged-join': playMergedJoin,
+  definitions: playDefinitions,
 } as const;
 
 export type LiveName = keyof typeof FEEDER_PROGRAMS | keyof typeof OTHER_PROGRAMS;

@@ -1,7 +1,6 @@
 /** The pipelines that read the topic `shared`, which has live logins. Each program of feeders.ts runs them beside one feeder. */
 
 import type { From } from 'threadkeeper/streams';
-import { versionsFrom } from '../../support/releases.ts';
 import { resultsOf, type Setup, type Stage } from './stage.ts';
 
 export const ofType = (is: string) => ({ part: 'type', is });
@@ -23,10 +22,6 @@ const OPERATORS = {
   'with-late-topic': [window({ ...SECOND, late: 'late' })],
   dedupe: [LOGINS, { use: 'dedupe', options: { by: ['data'], withinMs: 60_000 } }],
   lookup: [LOGINS, { use: 'lookup', options: { table: ofType('user') } }],
-};
-
-/** These need 0.1.2. */
-const LATER_OPERATORS = {
   early: [
     LOGINS,
     window({ tumbling: { sizeMs: 60_000 }, early: true }),
@@ -49,20 +44,16 @@ const DEFINITIONS = {
     }),
 };
 
-export type Reader = keyof typeof OPERATORS | keyof typeof LATER_OPERATORS | keyof typeof DEFINITIONS;
+export type Reader = keyof typeof OPERATORS | keyof typeof DEFINITIONS;
 
 /** Each reader costs time, so most feeders get only these. */
 const MAIN_READERS: readonly Reader[] = ['tumbling', 'filtered', 'join', 'dedupe', 'defined-window'];
 
-/** Leaves out those that the release cannot run. */
 export async function readersOf(stage: Stage, which: 'main' | 'all'): Promise<Required<Omit<Setup, 'propagator'>>> {
-  const hasDefinitions = versionsFrom('0.1.2').includes(stage.version);
   const isWanted = (name: string) => which === 'all' || MAIN_READERS.some((one) => one === name);
-  const chains = Object.entries({ ...OPERATORS, ...(hasDefinitions && LATER_OPERATORS) }).filter(([name]) =>
-    isWanted(name),
-  );
+  const chains = Object.entries(OPERATORS).filter(([name]) => isWanted(name));
   const pipelines = chains.map(([name, operators]) => ({ name, topic: 'shared', operators, to: resultsOf(name) }));
-  const handlers = hasDefinitions ? (await definitionsOf(stage)).filter(({ name }) => isWanted(name)) : [];
+  const handlers = (await definitionsOf(stage)).filter(({ name }) => isWanted(name));
   const topics = [...pipelines, ...handlers].map(({ name }) => [resultsOf(name), { partitions: 1 }]);
   return { pipelines, handlers, topics: Object.fromEntries(topics) };
 }

@@ -3,7 +3,7 @@
 import type { CloudEvent } from 'threadkeeper/plugin';
 import type { TestTopology, TestTopologyOptions, VirtualClock } from 'threadkeeper/testing';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { importEntry, type Version } from '../../support/releases.ts';
+import { importEntry } from '../../support/releases.ts';
 import type { Build } from '../behaviour/scene.ts';
 import type { Arrival, Timeline } from './delays.ts';
 
@@ -12,10 +12,7 @@ const RESULTS = 'results-';
 /** Not a divisor of a second, so that no event is on the edge of a window or comes with a tick. */
 const BEAT_MS = 330;
 
-export interface LiveProgram {
-  readonly since?: Version;
-  play(stage: Stage): Promise<void>;
-}
+export type LiveProgram = (stage: Stage) => Promise<void>;
 
 export interface Setup {
   readonly pipelines?: readonly object[];
@@ -24,16 +21,8 @@ export interface Setup {
   readonly propagator?: TestTopologyOptions['propagator'];
 }
 
-export interface Cast {
-  readonly root: string;
-  readonly build: Build;
-  /** The newest release whose features both builds have. */
-  readonly version: Version;
-}
-
 export class Stage {
   readonly build: Build;
-  readonly version: Version;
   readonly clock: VirtualClock;
   readonly #root: string;
   readonly #arrivals: Arrival[] = [];
@@ -42,10 +31,9 @@ export class Stage {
   /** A topology counts the times of its events from here. */
   #startedMs = 0;
 
-  constructor({ root, build, version }: Cast) {
+  constructor(root: string, build: Build) {
     this.#root = root;
     this.build = build;
-    this.version = version;
     // The product takes shortcuts on a test's clock. For example, it would not wait for a handler that waits for that clock.
     this.clock = Object.defineProperty(new build.testing.VirtualClock(), 'isVirtual', { value: false });
     this.#options = { clock: this.clock, znodes: new build.testing.MapZnodes(), propagator: 'log', realWaitMs: 0 };
@@ -60,7 +48,6 @@ export class Stage {
     return new Date(this.clock.now()).toISOString();
   }
 
-  /** Only for a program with `since`. */
   streams(): Promise<typeof import('threadkeeper/streams')> {
     return importEntry(this.#root, './streams');
   }
