@@ -59,16 +59,17 @@ export { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.t
 export type { Finding } from '../../core/kit/findings/finding.ts';
 export type { Notice } from '../../core/kit/findings/notice.ts';
 export type { LocalClient } from '../client/local/local-client.ts';
-export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
+export type { SupervisedReplica } from '../ensemble/replicas.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
-export type { DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export type {
   ConsumeBatch,
   ConsumeOptions,
   ConsumeResult,
   ConsumerOptions,
   ConsumeWork,
-} from '../events/topics/consume/consumer-options.ts';
+  DeliveryOf,
+  EventConsumer,
+} from '../events/topics.ts';
 export { DirectoryInUseError } from '../kit/files/storage-errors.ts';
 export type {
   HeldTime,

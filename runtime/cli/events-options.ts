@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { PHASES } from '../../core/events/entries/run-listing.ts';
 import { TOPIC_PARTITIONS_MAX } from '../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../core/kit/errors.ts';
-import { parseKafkaAddress } from '../events/move/kafka-address.ts';
+import { parseKafkaAddress } from '../events/moves.ts';
 import { wallMs } from '../kit/clock.ts';
 import type { ReleaseMode } from '../pipelines/event-path/executor.ts';
 import { askingCommand, type RunCommand, withProcessOptions } from './base/client-port.ts';

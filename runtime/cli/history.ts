@@ -7,16 +7,13 @@
 
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import type { Blame } from '../../core/ensemble/history/blame-scan.ts';
-import type { PathChange } from '../../core/ensemble/history/range-diff.ts';
-import type { DataTree, Row } from '../../core/ensemble/tree/data-tree.ts';
+import type { Blame, DataTree, PathChange, Row } from '../../core/ensemble/index.ts';
 import { EnsembleError } from '../../core/kit/errors.ts';
 import { formatZxid, toZxid, type Zxid } from '../../core/kit/zxid.ts';
 import { JSON_SHAPES } from '../app/api/requests/json-shapes.ts';
 import { checkPath } from '../client/requests/path.ts';
 import type { DiffOptions, Past, PastView, When } from '../client/watches/past.ts';
-import { HistoryReader, type HistorySpan } from '../ensemble/storage/history-reader.ts';
-import { type HistoryDirectories, VERSION_DIRECTORY } from '../ensemble/storage/replica-place.ts';
+import { type HistoryDirectories, HistoryReader, type HistorySpan, VERSION_DIRECTORY } from '../ensemble/files.ts';
 import { nodeFileSystem } from '../kit/files/file-system.ts';
 import { DataDirectoryError, isStorageError } from '../kit/files/storage-errors.ts';
 import { ExitCode } from './base/exit-code.ts';

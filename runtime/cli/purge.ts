@@ -6,11 +6,14 @@
 
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { NamedFile } from '../ensemble/storage/file-names.ts';
-import { purge } from '../ensemble/storage/history-cleanup.ts';
-import { type HistoryDirectories, VERSION_DIRECTORY } from '../ensemble/storage/replica-place.ts';
-import { CompressionError } from '../ensemble/storage/snapshot-compression.ts';
-import { readSnapshot } from '../ensemble/storage/snapshot-files.ts';
+import type { NamedFile } from '../ensemble/files.ts';
+import {
+  CompressionError,
+  type HistoryDirectories,
+  purge,
+  readSnapshot,
+  VERSION_DIRECTORY,
+} from '../ensemble/files.ts';
 import { nodeFileSystem } from '../kit/files/file-system.ts';
 import { ExitCode } from './base/exit-code.ts';
 import { explainNoChange } from './base/printing.ts';

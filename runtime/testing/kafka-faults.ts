@@ -2,8 +2,7 @@
  * Fails or holds the next Kafka requests of a kind in a test ensemble. A failed request has no effect.
  */
 
-import { type ApiName, apis } from '../../core/events/kafka/apis.ts';
-import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
+import { type ApiName, apis, KafkaErrorCode } from '../events/kafka-port.ts';
 import { type ApiHandlers, RefusedRequestError, type ServeRequest, serversOf } from '../events/shared/api-handlers.ts';
 import type { HeldRequest, KafkaFailure, KafkaRequestKind } from './options.ts';
 

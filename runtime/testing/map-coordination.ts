@@ -3,7 +3,7 @@
  * share those too, as processes do. No session is ever lost.
  */
 
-import type { Stat } from '../../core/ensemble/jute/stat.ts';
+import type { Stat } from '../../core/ensemble/index.ts';
 import type { WatchedZnode } from '../../core/hooks/tree-access.ts';
 import { NO_SESSION } from '../../core/kit/ids.ts';
 import { SerialQueue } from '../../core/kit/serial-queue.ts';

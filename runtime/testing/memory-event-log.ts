@@ -23,13 +23,17 @@ import {
 import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicReader } from '../../core/hooks/topic-access.ts';
 import { unknownTopic } from '../../core/kit/errors.ts';
+import { segmentSettingsOf } from '../events/files.ts';
 import { NoticeBoard } from '../events/shared/notice-board.ts';
-import { segmentSettingsOf } from '../events/storage/partition/segment-settings.ts';
-import { encodeEvents, eventFault, readEvents } from '../events/topics/batches.ts';
-import type { ConsumerOptions } from '../events/topics/consume/consumer-options.ts';
-import { type Decode, MemberSource } from '../events/topics/consume/member-source.ts';
-import type { DefinitionsOf } from '../events/topics/disk/unread-inputs.ts';
-import { PUBLISH_EVENTS_MAX } from '../events/topics/topic-log.ts';
+import type { ConsumerOptions, DefinitionsOf } from '../events/topics.ts';
+import {
+  type Decode,
+  encodeEvents,
+  eventFault,
+  MemberSource,
+  PUBLISH_EVENTS_MAX,
+  readEvents,
+} from '../events/topics.ts';
 import { checkpointPath } from '../pipelines/event-path/source/checkpoint.ts';
 import type { LocalTopics } from '../pipelines/operations/maintenance/erase.ts';
 import type { MapZnodes } from './map-znodes.ts';

@@ -6,6 +6,7 @@
  */
 
 import { type CloudEvent, keyOf } from '../../core/events/envelope/envelope.ts';
+import type { SegmentSettings } from '../events/files.ts';
 import {
   cleanToOf,
   compactionReach,
@@ -13,8 +14,7 @@ import {
   isWorthCompacting,
   LatestOffsets,
   staysInLog,
-} from '../../core/events/log/partition/compaction.ts';
-import type { SegmentSettings } from '../events/storage/partition/segment-settings.ts';
+} from '../events/files.ts';
 
 interface Stamp {
   readonly timeMs: number;

@@ -25,8 +25,8 @@ import type {
 import type { TopicPlace } from '../../core/hooks/topic-access.ts';
 import { SerialQueue } from '../../core/kit/serial-queue.ts';
 import type { Repeat } from '../client/requests/exactly-once.ts';
+import type { SegmentSettings } from '../events/files.ts';
 import { commitOnce, parentsOf } from '../events/shared/znodes.ts';
-import type { SegmentSettings } from '../events/storage/partition/segment-settings.ts';
 import { type RetryTime, retry } from '../kit/retry.ts';
 import type { MapZnodes } from './map-znodes.ts';
 import type { PartitionCleanup } from './model-cleanup.ts';

@@ -1,12 +1,11 @@
 /** The options of test ensembles and their clients, and the links that can be cut. */
 
 import type { PlainRecordInit } from '../../core/events/envelope/plain-record.ts';
-import type { ApiName } from '../../core/events/kafka/apis.ts';
-import type { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
 import type { RuntimeClientOptions } from '../app/assembly/runtime.ts';
 import type { ObservableClient } from '../client/index.ts';
-import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
-import type { MemoryHistory } from '../ensemble/storage/memory-storage.ts';
+import type { MemoryHistory } from '../ensemble/files.ts';
+import type { EnsembleConfig } from '../ensemble/settings.ts';
+import type { ApiName, KafkaErrorCode } from '../events/kafka-port.ts';
 import type { Log } from '../kit/logger.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 

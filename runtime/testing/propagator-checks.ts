@@ -478,7 +478,7 @@ function contextIn(runtime: Runtime, signal: AbortSignal): StepContext {
       reader: async (topic) => await (await runtime.eventLog()).reader(topic),
     },
     brokerGroups: async () => {
-      const { openBrokerGroups } = await import('../events/topics/groups/broker-member.ts');
+      const { openBrokerGroups } = await import('../events/topics.ts');
       return openBrokerGroups(znodes, SYSTEM_SEAMS, signal);
     },
   };

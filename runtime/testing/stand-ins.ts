@@ -6,12 +6,12 @@
  * knows is left out.
  */
 
-import { changeTopicConfigs, topicConfigFault } from '../../core/events/kafka/connection/configs.ts';
 import { type StepShape, topicsOf } from '../../core/events/plan/config-shape.ts';
 import { TOPIC_DEFAULTS, type TopicSettings } from '../../core/events/topics/topic-settings.ts';
 import type { Plugin } from '../../core/hooks/define.ts';
 import type { PluginLog, Propagator, StepContext, StepRecipe, TopicReading } from '../../core/hooks/steps.ts';
 import { invariant } from '../../core/kit/assert.ts';
+import { changeTopicConfigs, topicConfigFault } from '../events/kafka-port.ts';
 import type { Config, StepConfig } from '../pipelines/base/config/pipeline-config.ts';
 import { PluginLoader } from '../pipelines/base/plugins/plugin-loader.ts';
 import type { TopicSchemaConfig } from '../pipelines/base/schemas/schema-settings.ts';

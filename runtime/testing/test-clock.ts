@@ -6,7 +6,7 @@
  */
 
 import type { SessionId } from '../../core/kit/ids.ts';
-import type { Supervisor } from '../ensemble/replica/supervisor.ts';
+import type { Supervisor } from '../ensemble/replicas.ts';
 import { wallMs } from '../kit/clock.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 

@@ -5,8 +5,8 @@ import { formatSessionId, type PeerId, type SessionId, toPeerId } from '../../co
 import type { Ensemble, EnsembleState } from '../app/services/ensemble/ensemble.ts';
 import { ObservableClient } from '../client/index.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
-import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
-import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
+import type { ReplicaStatus } from '../ensemble/replicas.ts';
+import type { EnsembleConfig } from '../ensemble/settings.ts';
 import type { KafkaFaults } from './kafka-faults.ts';
 import type {
   HeldRequest,

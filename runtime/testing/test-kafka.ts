@@ -3,19 +3,18 @@
  */
 
 import { plainRecord } from '../../core/events/envelope/plain-record.ts';
-import { changeTopicConfigs, topicConfigFault } from '../../core/events/kafka/connection/configs.ts';
 import { TOPIC_DEFAULTS } from '../../core/events/topics/topic-settings.ts';
 import type { Ensemble } from '../app/services/ensemble/ensemble.ts';
 import { connectByBus } from '../client/bus-client.ts';
 import { ObservableClient } from '../client/index.ts';
-import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
-import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
-import { openKafka } from '../events/kafka-api/open-kafka.ts';
+import type { EnsembleConfig } from '../ensemble/settings.ts';
+import { type FileImage, filesFromImage } from '../events/files.ts';
+import type { KafkaController } from '../events/kafka-port.ts';
+import { changeTopicConfigs, openKafka, topicConfigFault } from '../events/kafka-port.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import { clientZnodes } from '../events/shared/client-znodes.ts';
-import { type FileImage, filesFromImage } from '../events/storage/segments/memory-file-system.ts';
-import type { EventLog } from '../events/topics/event-log.ts';
-import { openEventLog } from '../events/topics/open-event-log.ts';
+import type { EventLog } from '../events/topics.ts';
+import { openEventLog } from '../events/topics.ts';
 import type { Log } from '../kit/logger.ts';
 import { KafkaFaults } from './kafka-faults.ts';
 import type { TestTopic } from './options.ts';

@@ -182,6 +182,8 @@ const OF_STREAMS = [
 
 export const IMPORT_RULES: readonly ImportRule[] = [
   core('core/kit/'),
+  core('core/ensemble/*', 'core/ensemble/'),
+  core('runtime/events/*', 'runtime/events/', 'core/events/'),
   ensemble('jute'),
   ensemble('tree', 'jute'),
   ensemble('auth', 'jute'),

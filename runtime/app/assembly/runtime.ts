@@ -25,8 +25,7 @@ import type { LocalClient } from '../../client/local/local-client.ts';
 import type { FormatRequest } from '../../compat/app/raise-format.ts';
 import { backedUpReply } from '../../events/shared/backed-up-reply.ts';
 import { pipelineSeams, systemClock } from '../../events/shared/seams.ts';
-import { consume } from '../../events/topics/consume/consume.ts';
-import type { DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
+import type { DeliveryOf, EventConsumer, EventLog, OpenConsumers, TopicSummary } from '../../events/topics.ts';
 import {
   type ConsumeBatch,
   type ConsumeOptions,
@@ -34,9 +33,8 @@ import {
   type ConsumerOptions,
   type ConsumeWork,
   checkConsumerOptions,
-} from '../../events/topics/consume/consumer-options.ts';
-import type { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
-import type { EventLog, TopicSummary } from '../../events/topics/event-log.ts';
+  consume,
+} from '../../events/topics.ts';
 import type { Observable } from '../../kit/rxjs.ts';
 import { PluginApps } from '../../pipelines/base/plugins/plugin-apps.ts';
 import type { Pipelines } from '../../pipelines/pipelines.ts';
@@ -346,7 +344,7 @@ export class Runtime extends CoordinatedOperations {
     options: ConsumerOptions & { readonly ack?: Ack },
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
     checkConsumerOptions(options);
-    const { EventConsumer } = await import('../../events/topics/consume/consumer.ts');
+    const { EventConsumer } = await import('../../events/topics.ts');
     const join = () => this.#parts.topics.joinGroup(topicName(topic), options);
     const source = await join();
     return new EventConsumer({ source, join, topic, options, consumers: this.consumers, warn: this.warn });

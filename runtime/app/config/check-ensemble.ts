@@ -6,9 +6,8 @@
 import { join, sep } from 'node:path';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { parseConnectString } from '../../client/connection/connect-string.ts';
-import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
-import { portAt, securePortOf } from '../../ensemble/replica/ensemble-ports.ts';
-import { hasTls, needsTlsKey, TLS_PROTOCOLS } from '../../ensemble/security/security-config.ts';
+import type { EnsembleConfig } from '../../ensemble/settings.ts';
+import { hasTls, needsTlsKey, portAt, securePortOf, TLS_PROTOCOLS } from '../../ensemble/settings.ts';
 import { isLoopback } from '../../kit/loopback.ts';
 
 interface Conflict {

@@ -3,7 +3,7 @@
  */
 
 import type { ClientOptions } from '../../client/options.ts';
-import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
+import type { EnsembleConfig } from '../../ensemble/settings.ts';
 
 /** @throws ConfigError for an unusable TLS file */
 export async function clientOptionsOf(config: EnsembleConfig): Promise<ClientOptions> {
@@ -12,9 +12,7 @@ export async function clientOptionsOf(config: EnsembleConfig): Promise<ClientOpt
   const credentials = Object.entries(others).map(([scheme, auth]) => ({ scheme, auth: Buffer.from(auth) }));
   const [user = '', ...password] = sasl?.split(':') ?? [];
   // Loaded only for TLS, because it takes a while.
-  const tls = connectTls
-    ? { tls: (await import('../../ensemble/security/tls-settings.ts')).readClientTls(config) }
-    : {};
+  const tls = connectTls ? { tls: (await import('../../ensemble/settings.ts')).readClientTls(config) } : {};
   return {
     frameBytesMax,
     credentials,

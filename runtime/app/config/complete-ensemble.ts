@@ -7,17 +7,17 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { complete, type Written } from '../../../core/kit/fields.ts';
+import { readMyId } from '../../ensemble/files.ts';
 import {
   ENSEMBLE_DEFAULTS,
   ENSEMBLE_SETTINGS,
   type EnsembleConfig,
+  portAt,
   type ServerConfig,
   type ServerValues,
   UI_SETTINGS,
   type UiSettings,
-} from '../../ensemble/replica/ensemble-config.ts';
-import { portAt } from '../../ensemble/replica/ensemble-ports.ts';
-import { readMyId } from '../../ensemble/storage/my-id.ts';
+} from '../../ensemble/settings.ts';
 import { variableOf } from './environment.ts';
 
 /** The checked settings of one source. */

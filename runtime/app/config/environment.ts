@@ -12,7 +12,7 @@ import { problemOf, type Report } from '../../../core/kit/config-problems.ts';
 import { type Field, unknownKey } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { kindOf } from '../../../core/kit/zoo-key.ts';
-import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
+import { ENSEMBLE_SETTINGS } from '../../ensemble/settings.ts';
 
 const PREFIX = 'THREADKEEPER_';
 const CLI_PREFIX = `${PREFIX}CLI_`;

@@ -3,7 +3,7 @@
 import { type DeclaredSecrets, secretsIn } from '../../../core/events/plan/declared-secrets.ts';
 import { shown } from '../../../core/events/plan/redaction.ts';
 import { type Fields, HIDDEN } from '../../../core/kit/fields.ts';
-import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
+import { ENSEMBLE_SETTINGS } from '../../ensemble/settings.ts';
 import type { Config } from '../../pipelines/base/config/pipeline-config.ts';
 import { type Placeholders, withPlaceholders } from './variables.ts';
 

@@ -11,7 +11,7 @@ import { keyOf } from '../../../core/events/plan/redaction.ts';
 import { type Path, secretKindOf } from '../../../core/events/plan/secrets.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import type { Fields } from '../../../core/kit/fields.ts';
-import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
+import { ENSEMBLE_SETTINGS } from '../../ensemble/settings.ts';
 import type { FillSecrets } from '../../pipelines/base/plugins/check-options.ts';
 
 /** Maps each expanded string to its original form. */

@@ -5,8 +5,8 @@
 
 import { resolve } from 'node:path';
 import { ConfigError } from '../../../core/kit/errors.ts';
-import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
-import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
+import { StandbyThreads } from '../../ensemble/replicas.ts';
+import type { EnsembleConfig } from '../../ensemble/settings.ts';
 import type { ProcessAddress } from '../../kit/admin/admin-sockets.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';

@@ -8,7 +8,7 @@ import { inspectConfig, type LoadedConfig } from '../../app/config/load.ts';
 import { useOfDirectories } from '../../app/data/directory/data-directories.ts';
 import { isOfApp } from '../../app/data/directory/handler-list.ts';
 import type { ClientOptions } from '../../client/options.ts';
-import { CLIENT_PORT, ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
+import { CLIENT_PORT, ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensemble/settings.ts';
 import type { ProcessName } from '../../kit/admin/admin-protocol.ts';
 import { isRunning, listSockets, mayMean } from '../../kit/admin/admin-sockets.ts';
 

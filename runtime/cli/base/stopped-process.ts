@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
-import { VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
+import { VERSION_DIRECTORY } from '../../ensemble/files.ts';
+import type { EnsembleConfig } from '../../ensemble/settings.ts';
 import { AdminClient, NotRunningError } from '../../kit/admin/admin-client.ts';
 import type { ProcessName } from '../../kit/admin/admin-protocol.ts';
 import { processOf } from './configured-server.ts';

@@ -7,7 +7,7 @@
 import { constants, cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { type DataTree, NO_ROW } from '../../../core/ensemble/tree/data-tree.ts';
+import { type DataTree, NO_ROW } from '../../../core/ensemble/index.ts';
 import type { LoadedConfig } from '../../app/config/load.ts';
 import { JOIN_FOLDER } from '../../app/data/directory/join-folder.ts';
 import type { CatalogReader } from '../../app/services/catalog/catalog-znodes.ts';
@@ -15,9 +15,8 @@ import { type Comparison, compareWithStored, wantedBy } from '../../app/services
 import { readPartitionCounts } from '../../app/services/catalog/partition-counts.ts';
 import { openQuietly } from '../../app/start/open-quietly.ts';
 import { currentComparison } from '../../compat/app/older-comparison.ts';
-import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
-import { VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
-import { type VerifiedReplica, verifyReplica } from '../../ensemble/storage/verify-replica.ts';
+import { VERSION_DIRECTORY, type VerifiedReplica, verifyReplica } from '../../ensemble/files.ts';
+import type { EnsembleConfig } from '../../ensemble/settings.ts';
 import { AdminClient, RefusedError } from '../../kit/admin/admin-client.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { refuseIfInUse } from '../../kit/files/directory-lock.ts';

@@ -7,7 +7,7 @@ import { InvalidArgumentError } from 'commander';
 import { checkFilter, type RedriveFilter } from '../../../core/events/results/redrive.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
-import type { StartPosition } from '../../events/topics/groups/place.ts';
+import type { StartPosition } from '../../events/topics.ts';
 
 const AGE = /^(\d{1,9})(ms|s|m|h|d)$/;
 const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;

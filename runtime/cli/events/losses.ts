@@ -1,7 +1,7 @@
 /** `threadkeeper events losses`: says what damage may have cost a topic, and accepts that with `--accept`. */
 
 import { stateTopicOf } from '../../../core/events/topics/names.ts';
-import type { FoundLoss, LossReport } from '../../events/topics/admin/losses.ts';
+import type { FoundLoss, LossReport } from '../../events/topics.ts';
 import { type AskFlags, printAnswer } from '../base/asking.ts';
 import { printable } from '../base/printing.ts';
 

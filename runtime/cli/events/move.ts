@@ -2,9 +2,8 @@
 
 import { stateTopicOf } from '../../../core/events/topics/names.ts';
 import type { AllMoved } from '../../app/services/move/move-commands.ts';
-import { parseKafkaAddress } from '../../events/move/kafka-address.ts';
-import type { FinishedMove, MoveRequest } from '../../events/move/move-by-address.ts';
-import type { MoveProgress, MoveReport } from '../../events/move/move-topic.ts';
+import type { FinishedMove, MoveProgress, MoveReport, MoveRequest } from '../../events/moves.ts';
+import { parseKafkaAddress } from '../../events/moves.ts';
 import { type AskFlags, ask, asking, askStream } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { formatTable } from '../base/printing.ts';

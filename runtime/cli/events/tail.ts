@@ -3,8 +3,7 @@
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { ShownBytes, ShownRecord } from '../../../core/events/envelope/shown-record.ts';
 import type { LiveEvent } from '../../app/api/requests/live-events.ts';
-import type { TailedEvent } from '../../events/topics/consume/topic-tail.ts';
-import type { StartPosition } from '../../events/topics/groups/place.ts';
+import type { StartPosition, TailedEvent } from '../../events/topics.ts';
 import { type AskFlags, asking, askStream } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { printable, printLine } from '../base/printing.ts';

@@ -2,8 +2,7 @@
 
 import type { TopicReport } from '../../app/api/requests/event-requests.ts';
 import { countByOffsets } from '../../compat/cli/older-process.ts';
-import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
-import type { StartPosition } from '../../events/topics/groups/place.ts';
+import type { GroupSummary, StartPosition } from '../../events/topics.ts';
 import { type AskFlags, ask, asking, printAnswer } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { explainNoChange, formatTable } from '../base/printing.ts';

@@ -3,7 +3,7 @@
  * outer colons. Printed: two lines for each entry.
  */
 
-import type { Acl } from '../../../core/ensemble/jute/acl.ts';
+import type { Acl } from '../../../core/ensemble/index.ts';
 import { formatPermissions, readPermissions } from '../../app/api/requests/json-shapes.ts';
 import { usageError } from './command-error.ts';
 

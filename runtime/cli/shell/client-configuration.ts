@@ -21,8 +21,7 @@ import { decodeProperties, PropertySyntaxError, parseProperties } from '../../ap
 import type { ClientTls } from '../../client/connection/socket-transport.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import type { SaslCredentials } from '../../client/session/sasl-login.ts';
-import { readJaasSection } from '../../ensemble/security/jaas-file.ts';
-import { hasCertificate, readKeyFile } from '../../ensemble/security/key-file.ts';
+import { hasCertificate, readJaasSection, readKeyFile } from '../../ensemble/settings.ts';
 
 const JAAS_FILE = 'java.security.auth.login.config';
 

@@ -1,6 +1,6 @@
 /** Formats results as zkCli prints them: the stat block, Java's dates, lists, hex dumps, watch events. */
 
-import type { Stat } from '../../../core/ensemble/jute/stat.ts';
+import type { Stat } from '../../../core/ensemble/index.ts';
 import { formatSessionId } from '../../../core/kit/ids.ts';
 import { formatZxid } from '../../../core/kit/zxid.ts';
 import type { WatchedEvent } from '../../client/watches/watches.ts';

@@ -6,7 +6,7 @@
 import { keepTopicsOf } from '../../../core/compat/keep-names.ts';
 import { flowOf } from '../../../core/events/plan/config-shape.ts';
 import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
-import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
+import type { GroupSummary } from '../../events/topics.ts';
 import type { Pipelines } from '../../pipelines/pipelines.ts';
 import type { InputsTopic } from '../../pipelines/streams/inputs/inputs-topic.ts';
 

@@ -6,7 +6,7 @@ import { type AskFlags, ask, asking } from '../../cli/base/asking.ts';
 import { ExitCode } from '../../cli/base/exit-code.ts';
 import { explainNoChange } from '../../cli/base/printing.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
-import type { TopicSummary } from '../../events/topics/admin/summaries.ts';
+import type { TopicSummary } from '../../events/topics.ts';
 import { type AdminClient, RefusedError } from '../../kit/admin/admin-client.ts';
 
 /** Such a process refuses the option `raw` of `states`, and has no use for it. */

@@ -8,7 +8,7 @@ import { deadLetterIn } from '../../../core/events/results/dead-letter.ts';
 import { deadLetterTopicOf } from '../../../core/events/topics/names.ts';
 import { CATALOG_PATH } from '../../app/services/catalog/catalog-znodes.ts';
 import { deleteLeftovers, ownTopicsOf } from '../../app/services/catalog/leftovers.ts';
-import { changeMoves } from '../../events/move/stored-moves.ts';
+import { changeMoves } from '../../events/moves.ts';
 import type { TopicEvents } from '../../pipelines/base/effects/transaction.ts';
 import { DeadLetters } from '../../pipelines/event-path/dead-letters/dead-letters.ts';
 import { lettersTopicOf } from '../../pipelines/lifecycle/make-pipeline.ts';

@@ -10,7 +10,7 @@ import { CATALOG_PATH, readCatalog } from '../../app/services/catalog/catalog-zn
 import { hasEnded, PROCESSES_PATH, type ProcessFacts, parseFacts } from '../../app/services/health/process-facts.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { updateJson } from '../../events/shared/znodes.ts';
-import { RELEASED } from '../../events/topics/groups/previous-owners.ts';
+import { RELEASED } from '../../events/topics.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { ROUNDS_PATH } from '../../pipelines/lifecycle/rounds.ts';
 import { guardedFormatOf, guardNameOf, guardOf, withHiddenNames } from '../app/guarded-names.ts';

@@ -11,7 +11,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { EvictingBudget } from '../../../../core/kit/evicting-budget.ts';
 import { parseJson } from '../../../../core/kit/json-text.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
-import type { UiSettings } from '../../../ensemble/replica/ensemble-config.ts';
+import type { UiSettings } from '../../../ensemble/settings.ts';
 import type { AdminRequests } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';

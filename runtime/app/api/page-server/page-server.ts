@@ -7,8 +7,8 @@
 import './page-files.ts';
 import http from 'node:http';
 import https from 'node:https';
-import { listen } from '../../../ensemble/net/sockets.ts';
-import type { EnsembleConfig, UiSettings } from '../../../ensemble/replica/ensemble-config.ts';
+import { listen } from '../../../ensemble/monitoring.ts';
+import type { EnsembleConfig, UiSettings } from '../../../ensemble/settings.ts';
 import type { Log } from '../../../kit/logger.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { FlowSampler } from '../../services/health/flow-sampler.ts';
@@ -82,7 +82,7 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
 }
 
 async function certificateOf(ensemble: EnsembleConfig) {
-  const { readTlsSettings } = await import('../../../ensemble/security/tls-settings.ts');
+  const { readTlsSettings } = await import('../../../ensemble/settings.ts');
   return readTlsSettings({ ...ensemble, tlsClientAuth: 'none' }).context;
 }
 

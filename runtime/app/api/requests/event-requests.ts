@@ -15,19 +15,20 @@ import {
   seekFormerGroup,
   storesNothing,
 } from '../../../compat/app/former-topics.ts';
-import { membersOfGroup } from '../../../events/topics/admin/group-members.ts';
-import type { GroupSummary, TopicSummary } from '../../../events/topics/admin/summaries.ts';
-import { type SearchOptions, searchTopic } from '../../../events/topics/consume/topic-search.ts';
+import type { EventLog, GroupSummary, TopicLog, TopicSummary } from '../../../events/topics.ts';
 import {
+  countTopic,
+  type EventCount,
+  membersOfGroup,
+  offsetAtPlace,
+  type SearchOptions,
+  type StartPosition,
+  searchTopic,
   TAIL_LAST_MAX,
   type TailedEvent,
   type TailOptions,
   tailTopic,
-} from '../../../events/topics/consume/topic-tail.ts';
-import { countTopic, type EventCount } from '../../../events/topics/event-count.ts';
-import type { EventLog } from '../../../events/topics/event-log.ts';
-import { offsetAtPlace, type StartPosition } from '../../../events/topics/groups/place.ts';
-import type { TopicLog } from '../../../events/topics/topic-log.ts';
+} from '../../../events/topics.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { idleTimer, LATE, within } from '../../../kit/race-abort.ts';

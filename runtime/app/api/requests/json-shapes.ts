@@ -3,10 +3,8 @@
  * ids are hexadecimal text, because they have 64 bits; times are milliseconds since 1970.
  */
 
-import type { Blame, BlameMark } from '../../../../core/ensemble/history/blame-scan.ts';
-import type { PathChange } from '../../../../core/ensemble/history/range-diff.ts';
-import { type Acl, Permission } from '../../../../core/ensemble/jute/acl.ts';
-import type { Stat } from '../../../../core/ensemble/jute/stat.ts';
+import type { Blame, BlameMark, PathChange, Stat } from '../../../../core/ensemble/index.ts';
+import { type Acl, Permission } from '../../../../core/ensemble/index.ts';
 import { formatSessionId } from '../../../../core/kit/ids.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
 import type { EnsembleConfig } from '../../../client/ensemble-config.ts';

@@ -6,7 +6,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { largeBytesOf } from '../../../../core/kit/large-bytes.ts';
-import type { TailOptions, TailProblem } from '../../../events/topics/consume/topic-tail.ts';
+import type { TailOptions, TailProblem } from '../../../events/topics.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 
 export const WAITING_MAX = 1024;

@@ -2,7 +2,7 @@
 
 import { number, text } from '../../../../core/kit/fields.ts';
 import { storesNothing } from '../../../compat/app/former-topics.ts';
-import { acceptLosses, findLosses } from '../../../events/topics/admin/losses.ts';
+import { acceptLosses, findLosses } from '../../../events/topics.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 

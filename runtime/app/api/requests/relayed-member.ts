@@ -10,9 +10,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { recordsJsonOf } from '../../../../core/events/envelope/record-json.ts';
-import { PULL_MAX, STOP_TIMEOUT_MS } from '../../../events/topics/consume/consumer-options.ts';
-import type { DeliverySource, HoldUp } from '../../../events/topics/consume/delivery-source.ts';
-import type { OpenConsumer } from '../../../events/topics/consume/open-consumers.ts';
+import type { DeliverySource, HoldUp, OpenConsumer } from '../../../events/topics.ts';
+import { PULL_MAX, STOP_TIMEOUT_MS } from '../../../events/topics.ts';
 import { settlesWithin } from '../../../kit/race-abort.ts';
 import type { DeliveriesPiece } from '../../calls/link/messages.ts';
 

@@ -15,11 +15,11 @@ import { parseJson } from '../../../../core/kit/json-text.ts';
 import {
   type ConsumerOptions,
   ERROR_CHARS_MAX,
+  followTopic,
   PULL_MAX,
   TIMER_MAX_MS,
   UNACKED_MAX,
-} from '../../../events/topics/consume/consumer-options.ts';
-import { followTopic } from '../../../events/topics/consume/topic-follow.ts';
+} from '../../../events/topics.ts';
 import {
   type AdminContext,
   type AdminHandler,

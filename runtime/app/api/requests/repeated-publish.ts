@@ -8,8 +8,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
-import { readPiece } from '../../../events/topics/consume/topic-reader.ts';
-import type { Partition } from '../../../events/topics/partition.ts';
+import type { Partition } from '../../../events/topics.ts';
+import { readPiece } from '../../../events/topics.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 
 /** Append times come from the wall clock, which may have been set back a little. */

@@ -6,7 +6,7 @@
 import { lineOf, parseContender } from '../../../../core/client/recipes/contender.ts';
 import { holdersIn } from '../../../../core/client/recipes/lock-rule.ts';
 import { hasSpentNumber } from '../../../../core/client/recipes/sequence.ts';
-import type { Acl } from '../../../../core/ensemble/jute/acl.ts';
+import type { Acl } from '../../../../core/ensemble/index.ts';
 import { isOutcome } from '../../../../core/kit/errors.ts';
 import { type Field, flag, list, number, oneOf, optional, text, textLike } from '../../../../core/kit/fields.ts';
 import { baseName } from '../../../../core/kit/path.ts';

@@ -2,7 +2,7 @@
 
 import { fieldOf } from '../../../../core/events/plan/config-shape.ts';
 import { text } from '../../../../core/kit/fields.ts';
-import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
+import { allPorts } from '../../../ensemble/settings.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { znodeBytes } from '../requests/znode-requests.ts';

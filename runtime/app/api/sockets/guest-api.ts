@@ -1,7 +1,7 @@
 /** Serves the HTTP API to the guests of `joinRuntime`. Only the socket's folder decides who may call. */
 
 import http from 'node:http';
-import { listen } from '../../../ensemble/net/sockets.ts';
+import { listen } from '../../../ensemble/monitoring.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { readVersion } from '../../../kit/package-version.ts';
 import type { Runtime } from '../../assembly/runtime.ts';

@@ -3,9 +3,9 @@
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { hasCode, unknownTopic } from '../../../../core/kit/errors.ts';
 import { growsNothing } from '../../../compat/app/former-topics.ts';
-import type { DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
+import type { DiskStatus } from '../../../ensemble/monitoring.ts';
 import { clientZnodes } from '../../../events/shared/client-znodes.ts';
-import type { EventLog } from '../../../events/topics/event-log.ts';
+import type { EventLog } from '../../../events/topics.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { MomentKeeper } from '../../data/backup/moment.ts';
 import { restoreOf, storeDirectoryOf } from '../../data/directory/data-directories.ts';
@@ -93,8 +93,8 @@ export class EventLogPart implements Part {
     const { ensemble, role } = this.#uses;
     const { log, signal } = this.#context;
     const [{ openEventLog }, { openingMoves }] = await Promise.all([
-      import('../../../events/topics/open-event-log.ts'),
-      import('../../../events/move/stored-moves.ts'),
+      import('../../../events/topics.ts'),
+      import('../../../events/moves.ts'),
       ensemble.ownZnodes.claim(),
     ]);
     const znodes = clientZnodes(() => ensemble.clientForCommits());

@@ -6,13 +6,13 @@
  * idle app.
  */
 
-import { quorumSize } from '../../../../core/ensemble/zab/quorum.ts';
+import { quorumSize } from '../../../../core/ensemble/index.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import { FindingLog } from '../../../../core/kit/findings/finding-log.ts';
 import { noticesMember } from '../../../../core/kit/findings/notice.ts';
-import type { PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
-import { longestOfEachGroup } from '../../../events/topics/consume/stuck-groups.ts';
+import type { PipelinesReport } from '../../../ensemble/monitoring.ts';
+import { longestOfEachGroup } from '../../../events/topics.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { readVersion } from '../../../kit/package-version.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';

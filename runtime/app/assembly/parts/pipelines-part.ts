@@ -1,9 +1,9 @@
 /** Starts a runtime's pipelines, with their catalog and their live configuration, and gives them what the other parts offer. */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
-import type { PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
+import type { PipelinesReport } from '../../../ensemble/monitoring.ts';
 import { pipelineSeams, type Seams } from '../../../events/shared/seams.ts';
-import type { BrokerLags } from '../../../events/topics/groups/broker-lags.ts';
+import type { BrokerLags } from '../../../events/topics.ts';
 import type { Config, RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { LiveConfig } from '../../config/live/live-config.ts';
@@ -210,8 +210,8 @@ export class PipelinesPart implements Part {
 
   async #openBrokerGroups(seams: Seams, signal: AbortSignal) {
     const { ensemble, role, processes } = this.#uses;
-    const { openBrokerGroups } = await import('../../../events/topics/groups/broker-member.ts');
-    const { BrokerLags } = await import('../../../events/topics/groups/broker-lags.ts');
+    const { openBrokerGroups } = await import('../../../events/topics.ts');
+    const { BrokerLags } = await import('../../../events/topics.ts');
     this.#brokerLags ??= new BrokerLags();
     const groups = {
       ...openBrokerGroups(ensemble.znodes, seams, signal, processes.membership?.forGroups),

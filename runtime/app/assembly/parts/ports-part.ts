@@ -1,7 +1,7 @@
 /** Where calls come in: the web page, the sockets for commands and guests, Kafka's port, and the schema registry. */
 
 import type { PeerId } from '../../../../core/kit/ids.ts';
-import type { KafkaController } from '../../../events/kafka-api/controller/kafka-controller.ts';
+import type { KafkaController } from '../../../events/kafka-port.ts';
 import type { RegistryServer } from '../../../events/registry/registry-server.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { ReplicaPorts } from '../../services/health/runtime-status.ts';
@@ -61,7 +61,7 @@ export class PortsPart implements Part {
     const { here } = this.#uses.ensemble;
     if (here === null || config.kafkaPort === null) return;
     const [{ openKafka }, eventLog] = await Promise.all([
-      import('../../../events/kafka-api/open-kafka.ts'),
+      import('../../../events/kafka-port.ts'),
       this.#uses.eventLog.open(),
     ]);
     const isInMemory = (topic: string): boolean => this.#context.pipelines()?.isInMemory(topic) === true;

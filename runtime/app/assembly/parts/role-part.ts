@@ -2,8 +2,7 @@
 
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { definitionsMerging } from '../../../../core/events/plan/outline.ts';
-import type { DefinitionsOf } from '../../../events/topics/disk/unread-inputs.ts';
-import type { ReadersOf } from '../../../events/topics/disk/upkeep.ts';
+import type { DefinitionsOf, ReadersOf } from '../../../events/topics.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';

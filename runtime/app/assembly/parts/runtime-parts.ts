@@ -5,7 +5,7 @@
  * replies.
  */
 
-import { OpenConsumers } from '../../../events/topics/consume/open-consumers.ts';
+import { OpenConsumers } from '../../../events/topics.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { idleTimer, within } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';

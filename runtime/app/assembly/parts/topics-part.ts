@@ -2,10 +2,8 @@
 
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { EventLogAccess } from '../../../../core/hooks/steps.ts';
-import type { ConsumerOptions } from '../../../events/topics/consume/consumer-options.ts';
-import type { DeliverySource } from '../../../events/topics/consume/delivery-source.ts';
-import type { MemberSource } from '../../../events/topics/consume/member-source.ts';
-import { type GroupSigns, type StuckGroup, StuckGroups } from '../../../events/topics/consume/stuck-groups.ts';
+import type { ConsumerOptions, DeliverySource, MemberSource } from '../../../events/topics.ts';
+import { type GroupSigns, type StuckGroup, StuckGroups } from '../../../events/topics.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { settlesWithin } from '../../../kit/race-abort.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
@@ -157,7 +155,7 @@ export class TopicsPart implements Part {
 
   /** @throws Error while the broker does not respond */
   async #placeAtBroker(name: GroupName, { topic }: OpenExternalTopic): Promise<GroupPlace | null> {
-    const { sumsOfGroup } = await import('../../../events/topics/groups/broker-places.ts');
+    const { sumsOfGroup } = await import('../../../events/topics.ts');
     const end = await topic.end();
     if (end === null) throw new Error('the broker does not respond');
     const sums = await sumsOfGroup(this.#uses.ensemble.znodes, name, end);
@@ -186,7 +184,7 @@ export class TopicsPart implements Part {
     const external = this.#external(topic);
     if (external !== null) return await this.#externalTopics.join(external, options);
     const [{ joinAsSource }, log] = await Promise.all([
-      import('../../../events/topics/consume/member-source.ts'),
+      import('../../../events/topics.ts'),
       this.#uses.eventLog.open(),
     ]);
     return await joinAsSource(

@@ -8,8 +8,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { Subscriber } from 'rxjs';
-import { readConnectResponse } from '../../../../core/ensemble/jute/connect.ts';
-import { FrameDecoder } from '../../../../core/ensemble/jute/frame.ts';
+import { FrameDecoder, readConnectResponse } from '../../../../core/ensemble/index.ts';
 import { isNoSession } from '../../../../core/kit/ids.ts';
 import { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import { JuteWriter } from '../../../../core/kit/jute-writer.ts';

@@ -8,7 +8,7 @@ import { withRecordsJson } from '../../../../core/events/envelope/record-json.ts
 import type { RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { derived, type Field, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
 import { isWhole } from '../../../../core/kit/properties.ts';
-import type { StartPosition } from '../../../events/topics/groups/place.ts';
+import type { StartPosition } from '../../../events/topics.ts';
 
 export const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 

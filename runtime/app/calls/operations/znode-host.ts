@@ -6,7 +6,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import type { Stat } from '../../../../core/ensemble/jute/stat.ts';
+import type { Stat } from '../../../../core/ensemble/index.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { InvalidZnode, ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';

@@ -19,7 +19,7 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { ObservableClient } from '../../../client/observable-client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import type { DeliveryOf, EventConsumer } from '../../../events/topics/consume/consumer.ts';
+import type { DeliveryOf, EventConsumer } from '../../../events/topics.ts';
 import {
   type ConsumeBatch,
   type ConsumeOptions,
@@ -27,7 +27,7 @@ import {
   type ConsumerOptions,
   type ConsumeWork,
   checkConsume,
-} from '../../../events/topics/consume/consumer-options.ts';
+} from '../../../events/topics.ts';
 import type { Log } from '../../../kit/logger.ts';
 import type { Observable } from '../../../kit/rxjs.ts';
 import type { AppControl } from '../../../pipelines/base/plugins/plugin-apps.ts';

@@ -9,8 +9,7 @@ import { withRecordJson } from '../../../../core/events/envelope/record-json.ts'
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { currentDeliveries, type SentDeliveries } from '../../../compat/app/older-owner.ts';
-import type { ConsumerOptions } from '../../../events/topics/consume/consumer-options.ts';
-import type { DeliverySource, HoldUp } from '../../../events/topics/consume/delivery-source.ts';
+import type { ConsumerOptions, DeliverySource, HoldUp } from '../../../events/topics.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { type HttpLink, RuntimeConnectionError } from '../link/http-link.ts';
 import { type DeliveriesPiece, type MemberStatus, type Outcome, valueIn } from '../link/messages.ts';

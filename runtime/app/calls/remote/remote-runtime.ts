@@ -31,17 +31,19 @@ import { TransientSet } from '../../../../core/kit/transient-map.ts';
 import type { ObservableClient } from '../../../client/observable-client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
 import { systemClock } from '../../../events/shared/seams.ts';
-import { type ConsumeHost, consume } from '../../../events/topics/consume/consume.ts';
-import { type DeliveryOf, EventConsumer } from '../../../events/topics/consume/consumer.ts';
 import {
   type ConsumeBatch,
+  type ConsumeHost,
   type ConsumeOptions,
   type ConsumeResult,
   type ConsumerOptions,
   type ConsumeWork,
   checkConsumerOptions,
-} from '../../../events/topics/consume/consumer-options.ts';
-import { OpenConsumers } from '../../../events/topics/consume/open-consumers.ts';
+  consume,
+  type DeliveryOf,
+  EventConsumer,
+  OpenConsumers,
+} from '../../../events/topics.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
 import { MergingReaders, type OpenReader, positionAt } from '../../../kit/merging-readers.ts';

@@ -1,12 +1,10 @@
 /** Decides from the settings who may use the runtime's own znodes, and warns of what the settings leave open to other machines. */
 
-import { type Acl, Permission } from '../../../../core/ensemble/jute/acl.ts';
-import { RUNTIME_IDENTITY } from '../../../../core/ensemble/server/access/auth-policy.ts';
+import { type Acl, Permission, RUNTIME_IDENTITY } from '../../../../core/ensemble/index.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { parseConnectString } from '../../../client/connection/connect-string.ts';
-import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
-import { ensemblePorts } from '../../../ensemble/replica/ensemble-ports.ts';
-import { hasTls, needsTlsKey } from '../../../ensemble/security/security-config.ts';
+import type { EnsembleConfig } from '../../../ensemble/settings.ts';
+import { ensemblePorts, hasTls, needsTlsKey } from '../../../ensemble/settings.ts';
 import { isLoopback } from '../../../kit/loopback.ts';
 
 export interface TrustedClients {

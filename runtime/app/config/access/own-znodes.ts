@@ -8,7 +8,7 @@
  * So each start reads these ACLs, and a rollback cannot go back beyond the seal.
  */
 
-import { type Acl, Permission } from '../../../../core/ensemble/jute/acl.ts';
+import { type Acl, Permission } from '../../../../core/ensemble/index.ts';
 import { ConfigError, isOutcome } from '../../../../core/kit/errors.ts';
 import type { Client } from '../../../client/client.ts';
 import { deleteSubtree } from '../../../client/requests/subtree.ts';

@@ -5,7 +5,7 @@
 
 import type { Fields } from '../../../../core/kit/fields.ts';
 import { readerOf, type ZooField, type ZooKey } from '../../../../core/kit/zoo-key.ts';
-import { ENSEMBLE_SETTINGS } from '../../../ensemble/replica/ensemble-config.ts';
+import { ENSEMBLE_SETTINGS } from '../../../ensemble/settings.ts';
 
 export type KeyRule =
   /** Sets `setting` of `ensemble`, which checks the result of `read`. */

@@ -14,8 +14,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
-import type { ServerValues } from '../../../ensemble/replica/ensemble-config.ts';
-import { myIdText, readMyId, SERVER_ID_MAX } from '../../../ensemble/storage/my-id.ts';
+import { myIdText, readMyId, SERVER_ID_MAX } from '../../../ensemble/files.ts';
+import type { ServerValues } from '../../../ensemble/settings.ts';
 import type { ZooEntry, ZooFile } from './zoo-file.ts';
 
 const ANY_HOST = '0.0.0.0';

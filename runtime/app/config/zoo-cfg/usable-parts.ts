@@ -4,9 +4,8 @@
  */
 
 import { ConfigError } from '../../../../core/kit/errors.ts';
-import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
-import { NO_SERVER_SECTION, readAuthSettings } from '../../../ensemble/security/read-security.ts';
-import { hasTls } from '../../../ensemble/security/security-config.ts';
+import type { EnsembleConfig } from '../../../ensemble/settings.ts';
+import { hasTls, NO_SERVER_SECTION, readAuthSettings } from '../../../ensemble/settings.ts';
 import { listenError } from '../../../kit/listen-error.ts';
 
 export interface UsableParts {
@@ -40,7 +39,7 @@ async function usableTls(config: EnsembleConfig, warnings: string[]): Promise<Pa
   const isPlainOpen = config.servers.some(({ host, clientPort }) => host !== OWN_HOST || clientPort !== 0);
   // Without a plain port no client could connect, so let the start fail.
   if (!hasTls(config) || !isPlainOpen) return {};
-  const { readTlsSettings } = await import('../../../ensemble/security/tls-settings.ts');
+  const { readTlsSettings } = await import('../../../ensemble/settings.ts');
   try {
     readTlsSettings(config);
     return {};

@@ -7,10 +7,8 @@
 
 import { basename, dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { parseOffsetFileName } from '../../../../core/events/log/partition/file-names.ts';
-import { VERSION_DIRECTORY } from '../../../ensemble/storage/replica-place.ts';
-import { type Finding, SPARE_FILE, verifyReplica } from '../../../ensemble/storage/verify-replica.ts';
-import { verifyPartition } from '../../../events/storage/partition/verify-partition.ts';
+import { type Finding, SPARE_FILE, VERSION_DIRECTORY, verifyReplica } from '../../../ensemble/files.ts';
+import { parseOffsetFileName, verifyPartition } from '../../../events/files.ts';
 import { type FileSystem, nodeFileSystem } from '../../../kit/files/file-system.ts';
 import { BackupError, type Manifest } from '../directory/folder.ts';
 import type { BackupPoint } from './moment.ts';

@@ -11,7 +11,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
-import { readLog } from '../../../ensemble/storage/log-reader.ts';
+import { readLog } from '../../../ensemble/files.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { type DirectoryLock, lockDirectory } from '../../../kit/files/directory-lock.ts';
 import { nodeFileSystem } from '../../../kit/files/file-system.ts';

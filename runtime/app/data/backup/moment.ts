@@ -14,21 +14,25 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { quorumSize } from '../../../../core/ensemble/zab/quorum.ts';
+import { quorumSize } from '../../../../core/ensemble/index.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../../../core/kit/ids.ts';
 import { counterOf, epochOf, firstZxidOf, toZxid, type Zxid } from '../../../../core/kit/zxid.ts';
 import type { Client } from '../../../client/client.ts';
-import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
-import type { PinnedPartition } from '../../../ensemble/replica/link-service.ts';
-import { makeRendezvous } from '../../../ensemble/replica/rendezvous.ts';
-import type { Supervisor } from '../../../ensemble/replica/supervisor.ts';
-import type { PinnedReplica, ReplicaPosition } from '../../../ensemble/replica/thread-messages.ts';
-import { listFiles, logsAfter, type NamedFile } from '../../../ensemble/storage/file-names.ts';
-import { historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from '../../../ensemble/storage/replica-place.ts';
-import { readSessionSecret, SESSION_SECRET_FILE } from '../../../ensemble/storage/session-secret.ts';
-import type { EventLog } from '../../../events/topics/event-log.ts';
-import type { TopicLog } from '../../../events/topics/topic-log.ts';
+import {
+  historyOf,
+  listFiles,
+  logsAfter,
+  type NamedFile,
+  type ReplicaDirectories,
+  readSessionSecret,
+  SESSION_SECRET_FILE,
+  VERSION_DIRECTORY,
+} from '../../../ensemble/files.ts';
+import type { PinnedPartition, PinnedReplica, ReplicaPosition, Supervisor } from '../../../ensemble/replicas.ts';
+import { makeRendezvous } from '../../../ensemble/replicas.ts';
+import type { EnsembleConfig } from '../../../ensemble/settings.ts';
+import type { EventLog, TopicLog } from '../../../events/topics.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../../kit/files/file-system.ts';
 import { lacksHardLinks, systemCodeOf } from '../../../kit/files/storage-errors.ts';

@@ -10,7 +10,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { AwsClient } from 'aws4fetch';
 import { isError, messageOf } from '../../../../core/kit/errors.ts';
-import type { BackupCredentials } from '../../../ensemble/replica/ensemble-config.ts';
+import type { BackupCredentials } from '../../../ensemble/settings.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { throttled } from '../../../kit/log-throttle.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';

@@ -11,10 +11,9 @@
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { LogScanner } from '../../../../core/ensemble/jute/txn-log.ts';
-import { NOWHERE } from '../../../../core/events/log/partition/leader-epochs.ts';
+import { LogScanner } from '../../../../core/ensemble/index.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
-import { BatchScan } from '../../../events/storage/partition/batch-scan.ts';
+import { BatchScan, NOWHERE } from '../../../events/files.ts';
 import { nodeFileSystem, readFully } from '../../../kit/files/file-system.ts';
 import { type CheckedFile, checkMoment } from '../backup/check.ts';
 import { endOfTxn } from '../backup/copy.ts';

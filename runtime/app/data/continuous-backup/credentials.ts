@@ -2,7 +2,7 @@
 
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import type { BackupCredentials } from '../../../ensemble/replica/ensemble-config.ts';
+import type { BackupCredentials } from '../../../ensemble/settings.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { BackupError } from '../directory/folder.ts';

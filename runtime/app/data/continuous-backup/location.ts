@@ -6,7 +6,7 @@
  *     blocks/<number>-<hash>             a part of a file, first used by the moment with that number
  */
 
-import type { BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
+import type { BackupSettings } from '../../../ensemble/settings.ts';
 import { BackupError } from '../directory/folder.ts';
 
 /** A request that has no response for this long is logged. */

@@ -11,7 +11,7 @@ import fs from 'node:fs';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
 import { dateMoments } from '../../../compat/app/old-backups.ts';
-import type { BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
+import type { BackupSettings } from '../../../ensemble/settings.ts';
 import { machineMs, monotonicMs } from '../../../kit/clock.ts';
 import { systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import { checkContinues } from '../backup/check.ts';

@@ -6,14 +6,14 @@
 import { join } from 'node:path';
 import type { BrokerGroups } from '../../../../core/hooks/steps.ts';
 import { type PeerId, toPeerId } from '../../../../core/kit/ids.ts';
-import type { EnsembleConfig, ServerConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import type { ReplicaDirectories } from '../../../ensemble/files.ts';
 import {
   checkDataDirectory,
   type DataDirectory,
   type DataDirectorySpec,
   openDataDirectory,
-} from '../../../ensemble/storage/data-directory.ts';
-import type { ReplicaDirectories } from '../../../ensemble/storage/replica-place.ts';
+} from '../../../ensemble/files.ts';
+import type { EnsembleConfig, ServerConfig } from '../../../ensemble/settings.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { refuseIfInUse } from '../../../kit/files/directory-lock.ts';
 import { DirectoryInUseError } from '../../../kit/files/storage-errors.ts';

@@ -9,7 +9,7 @@ import type { DeclaredSecrets } from '../../../../core/events/plan/declared-secr
 import type { PipelineOutline } from '../../../../core/events/plan/outline.ts';
 import { type Field, flag, list, object, optional, record, text } from '../../../../core/kit/fields.ts';
 import { pluginsIfListed } from '../../../compat/app/old-files.ts';
-import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
 import { JOIN_FOLDER } from './join-folder.ts';
 

@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import type { Field } from '../../../../core/kit/fields.ts';
-import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { listFolderOf } from './handler-list.ts';
 

@@ -4,9 +4,9 @@
  */
 
 import { FIXES } from '../../../../core/events/disk/disk-text.ts';
-import type { DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
+import type { DiskStatus } from '../../../ensemble/monitoring.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
-import { type Directories, Disks } from '../../../events/topics/disk/disks.ts';
+import { type Directories, Disks } from '../../../events/topics.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
 

@@ -2,28 +2,38 @@
 
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import type { DataTree } from '../../../../core/ensemble/tree/data-tree.ts';
+import type { DataTree } from '../../../../core/ensemble/index.ts';
 import { nextOffsetOf, readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
-import { JOURNAL_EXTENSION, JOURNAL_FOLDER, type JournalPiece } from '../../../../core/events/log/journal-record.ts';
 import { type OffsetRange, OffsetRanges } from '../../../../core/events/records/offset-ranges.ts';
 import { topicPath } from '../../../../core/events/topics/names.ts';
 import { parseTopic } from '../../../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { toPeerId } from '../../../../core/kit/ids.ts';
-import { checkHistoryFiles, MY_ID_ADVICE, myIdProblem } from '../../../ensemble/storage/data-directory.ts';
-import { readMyId } from '../../../ensemble/storage/my-id.ts';
-import { needsResync } from '../../../ensemble/storage/quarantine.ts';
-import { historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from '../../../ensemble/storage/replica-place.ts';
-import { readSessionSecret, SESSION_SECRET_FILE } from '../../../ensemble/storage/session-secret.ts';
 import {
+  checkHistoryFiles,
   type Finding,
+  historyOf,
+  MY_ID_ADVICE,
+  myIdProblem,
+  needsResync,
+  type ReplicaDirectories,
+  readMyId,
+  readSessionSecret,
+  SESSION_SECRET_FILE,
   SPARE_FILE,
+  VERSION_DIRECTORY,
   type VerifiedReplica,
   verifyReplica,
-} from '../../../ensemble/storage/verify-replica.ts';
-import { readJournal } from '../../../events/broker/journal-replay.ts';
-import { verifyPartition } from '../../../events/storage/partition/verify-partition.ts';
-import { WRITTEN_FOLDER, WrittenPartitions } from '../../../events/storage/partition/written-partitions.ts';
+} from '../../../ensemble/files.ts';
+import {
+  JOURNAL_EXTENSION,
+  JOURNAL_FOLDER,
+  type JournalPiece,
+  readJournal,
+  verifyPartition,
+  WRITTEN_FOLDER,
+  WrittenPartitions,
+} from '../../../events/files.ts';
 import { verifyStore } from '../../../events/store/open-store.ts';
 import { STORE_FILE } from '../../../events/store/sqlite-engine.ts';
 import { wallMs } from '../../../kit/clock.ts';

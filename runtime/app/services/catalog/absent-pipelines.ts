@@ -7,7 +7,7 @@ import { type CatalogEntry, hasName, type Place, type TopicPlace } from '../../.
 import { abandonedTopics, type FormerTopic } from '../../../../core/events/plan/former-topics.ts';
 import { FORGOTTEN_PATH, forgottenIn } from '../../../../core/events/task-requests/forgotten.ts';
 import { deadLetterTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
-import { readMoves } from '../../../events/move/stored-moves.ts';
+import { readMoves } from '../../../events/moves.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
 import { listAwaited } from './awaited-topics.ts';

@@ -18,7 +18,7 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import type { EventLog } from '../../../events/topics/event-log.ts';
+import type { EventLog } from '../../../events/topics.ts';
 import type { StepConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import { PausableWrites } from '../../../pipelines/base/topics/pausable-writes.ts';
 import { readCatalog } from './catalog-znodes.ts';

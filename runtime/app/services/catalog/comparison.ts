@@ -20,7 +20,7 @@ import { type Mismatch, mismatchesOf, movedRemoved, newPipelinesIn } from '../..
 import { definedSteps, isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { isAmong, ofOtherPools, type PoolFacts } from '../../../../core/events/plan/pools.ts';
 import { type Field, flag, number, object, optional, text } from '../../../../core/kit/fields.ts';
-import { readMoves } from '../../../events/move/stored-moves.ts';
+import { readMoves } from '../../../events/moves.ts';
 import { type Config, plainName } from '../../../pipelines/base/config/pipeline-config.ts';
 import { type CatalogReader, PLACE, readCatalog, type StoredCatalog } from './catalog-znodes.ts';
 import type { PartitionCount } from './partition-counts.ts';

@@ -39,7 +39,7 @@ import { guardNamesOf } from '../../../compat/app/guarded-names.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
 import { oldKeepNamesOf } from '../../../compat/app/older-comparison.ts';
 import type { FormatRequest } from '../../../compat/app/raise-format.ts';
-import { changeMoves } from '../../../events/move/stored-moves.ts';
+import { changeMoves } from '../../../events/moves.ts';
 import { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { type Seams, seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';

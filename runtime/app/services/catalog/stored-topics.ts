@@ -15,10 +15,8 @@ import type { Propagator } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import { followTopic } from '../../../events/topics/consume/topic-follow.ts';
-import { scanTopic } from '../../../events/topics/consume/topic-scan.ts';
-import type { EventLog } from '../../../events/topics/event-log.ts';
-import { BROKERS_PATH, brokerGroupsPath, openBrokerGroups } from '../../../events/topics/groups/broker-member.ts';
+import type { EventLog } from '../../../events/topics.ts';
+import { BROKERS_PATH, brokerGroupsPath, followTopic, openBrokerGroups, scanTopic } from '../../../events/topics.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { StepConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkOptions } from '../../../pipelines/base/plugins/check-options.ts';
@@ -188,7 +186,7 @@ export class StoredTopics {
       ...(checked as ConstructorParameters<typeof KafkaClients>[0] & { prefix: string | null }),
       create: false,
     };
-    const { KafkaClients } = await (await import('../../../events/move/kafka-topic.ts')).loadKafkaClient();
+    const { KafkaClients } = await (await import('../../../events/moves.ts')).loadKafkaClient();
     return { recipe, options, prefix: options.prefix ?? '', admin: new KafkaClients(options, directory).admin() };
   }
 

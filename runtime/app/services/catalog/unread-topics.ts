@@ -6,7 +6,7 @@
 import { type Mismatch, textOfMismatch, unreadTopic } from '../../../../core/events/plan/mismatches.ts';
 import { FORGOTTEN_PATH, forgottenIn, type TopicEnds } from '../../../../core/events/task-requests/forgotten.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import type { EventLog } from '../../../events/topics/event-log.ts';
+import type { EventLog } from '../../../events/topics.ts';
 import { idleTimer, within } from '../../../kit/race-abort.ts';
 
 /** The status must respond without a quorum too. It then has the last findings. */

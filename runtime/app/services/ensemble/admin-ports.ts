@@ -1,7 +1,7 @@
 /** The main thread's side of admin-thread.ts: starts that thread, and reports to it when it asks. */
 
 import { messageOf } from '../../../../core/kit/errors.ts';
-import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import { fromPlainError, type PlainError } from '../../../kit/bus/plain-error.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { startThread } from '../../../kit/thread-entry.ts';

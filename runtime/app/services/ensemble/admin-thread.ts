@@ -1,7 +1,7 @@
 /** Serves the admin and metrics ports of a process without replicas, so that they respond while its main thread is busy. */
 
 import { parentPort, workerData } from 'node:worker_threads';
-import { openHttpServer } from '../../../ensemble/admin/http/http-server.ts';
+import { openHttpServer } from '../../../ensemble/monitoring.ts';
 import { toPlainError } from '../../../kit/bus/plain-error.ts';
 import type { AdminThreadData, AdminThreadMessage } from './admin-ports.ts';
 import { ConnectedPages, type ProcessView } from './connected-pages.ts';

@@ -10,8 +10,8 @@ import { socketTransport } from '../../../client/connection/socket-transport.ts'
 import { type ClientOptions, ObservableClient, type SessionState, type SessionTicket } from '../../../client/index.ts';
 import { lastingClient } from '../../../client/lasting-client.ts';
 import { DEFAULTS } from '../../../client/options.ts';
-import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
-import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/monitoring.ts';
+import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import { seedZnodes } from '../../../events/shared/client-znodes.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';

@@ -1,14 +1,21 @@
 /** HTTP pages of a process without replicas: health and metrics, from the last report of its main thread. */
 
-import { findingChecks, type HealthCheck, LIVE } from '../../../ensemble/admin/http/health.ts';
-import { healthPage, type Page, type PageRequest, stuckPage } from '../../../ensemble/admin/http/pages.ts';
-import { MainReports, type MainReportsOptions } from '../../../ensemble/admin/main-reports.ts';
 import {
   connectedFamilies,
+  findingChecks,
   formatFamily,
+  type HealthCheck,
+  healthPage,
+  LIVE,
+  MainReports,
+  type MainReportsOptions,
+  NO_PIPELINES,
+  type Page,
+  type PageRequest,
+  type PipelinesReport,
   PROMETHEUS_CONTENT_TYPE,
-} from '../../../ensemble/admin/metrics/prometheus.ts';
-import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
+  stuckPage,
+} from '../../../ensemble/monitoring.ts';
 import { type Connection, describeConnection } from './connection.ts';
 
 export interface ProcessView {

@@ -9,17 +9,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { ConfigError, hasCode } from '../../../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../../../core/kit/ids.ts';
 import type { LocalObserver } from '../../../client/local/local-observer.ts';
-import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
-import type { EnsembleConfig, ServerConfig } from '../../../ensemble/replica/ensemble-config.ts';
-import { ensemblePorts, portAt, securePortOf } from '../../../ensemble/replica/ensemble-ports.ts';
-import type { HeldTime } from '../../../ensemble/replica/replica-time.ts';
-import type { StandbyThreads } from '../../../ensemble/replica/standby-threads.ts';
-import type { SupervisedReplica, SupervisorOptions } from '../../../ensemble/replica/supervised-replica.ts';
-import { Supervisor } from '../../../ensemble/replica/supervisor.ts';
-import type { ConnectionReport, ReplicaControl, ReplicaStatus } from '../../../ensemble/replica/thread-messages.ts';
-import type { KafkaEndpoint, KafkaPort } from '../../../ensemble/security/kafka-port.ts';
-import { readSecurity, type SecuritySettings } from '../../../ensemble/security/read-security.ts';
-import type { MemoryHistory } from '../../../ensemble/storage/memory-storage.ts';
+import type { MemoryHistory } from '../../../ensemble/files.ts';
 import {
   isSessionSecretExposed,
   makeSessionSecret,
@@ -27,7 +17,26 @@ import {
   readSessionSecret,
   SESSION_SECRET_FILE,
   type SessionSecret,
-} from '../../../ensemble/storage/session-secret.ts';
+} from '../../../ensemble/files.ts';
+import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/monitoring.ts';
+import type {
+  ConnectionReport,
+  HeldTime,
+  ReplicaControl,
+  ReplicaStatus,
+  StandbyThreads,
+  SupervisedReplica,
+  SupervisorOptions,
+} from '../../../ensemble/replicas.ts';
+import { Supervisor } from '../../../ensemble/replicas.ts';
+import type { EnsembleConfig, KafkaEndpoint, KafkaPort, ServerConfig } from '../../../ensemble/settings.ts';
+import {
+  ensemblePorts,
+  portAt,
+  readSecurity,
+  type SecuritySettings,
+  securePortOf,
+} from '../../../ensemble/settings.ts';
 import type { ControlLink } from '../../../kit/bus/control.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { listenError } from '../../../kit/listen-error.ts';
@@ -376,7 +385,7 @@ function supervise(
     onStartFailure: (error) => reject(error),
   });
   const news = setInterval(async () => {
-    const { describeStart } = await import('../../../ensemble/replica/supervised-replica.ts');
+    const { describeStart } = await import('../../../ensemble/replicas.ts');
     const [average = 0] = loadavg();
     if (!supervisor.isReady) log('info', describeStart(supervisor.progress, { average, processors: cpus().length }));
   }, START_NEWS_EVERY_MS);

@@ -8,7 +8,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import type { ReadBudget } from '../../../events/topics/event-count.ts';
+import type { ReadBudget } from '../../../events/topics.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { idleTimer, within } from '../../../kit/race-abort.ts';

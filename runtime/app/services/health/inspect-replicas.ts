@@ -1,8 +1,7 @@
 /** Asks the replicas for their status, without waiting for one that hangs. */
 
 import type { PeerId } from '../../../../core/kit/ids.ts';
-import type { Supervisor } from '../../../ensemble/replica/supervisor.ts';
-import type { ReplicaStatus } from '../../../ensemble/replica/thread-messages.ts';
+import type { ReplicaStatus, Supervisor } from '../../../ensemble/replicas.ts';
 import { settlesWithin } from '../../../kit/race-abort.ts';
 
 interface Inspection {

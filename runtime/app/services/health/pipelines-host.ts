@@ -1,6 +1,6 @@
 /** What the parts that a `Runtime` owns may use of it. They cannot import it, because it imports them. */
 
-import type { EventLog } from '../../../events/topics/event-log.ts';
+import type { EventLog } from '../../../events/topics.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { LiveConfig } from '../../config/live/live-config.ts';
 

@@ -1,7 +1,7 @@
 /** What a process tells the others about its status. */
 
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
-import type { GroupSigns, StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
+import type { GroupSigns, StuckGroup } from '../../../events/topics.ts';
 import { phases, type ThreadDeath } from '../../../kit/plugin-phases.ts';
 import type { PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';

@@ -8,7 +8,7 @@ import {
 } from '../../../../core/events/progress/call-ends.ts';
 import { countText, finding, type JudgedFinding, spanText } from '../../../../core/kit/findings/finding.ts';
 import { ADVICE, type FindingCode } from '../../../../core/kit/findings/kinds.ts';
-import { describeStuck, type GroupSigns, type StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
+import { describeStuck, type GroupSigns, type StuckGroup } from '../../../events/topics.ts';
 import type { HealthSigns } from '../../../pipelines/base/pipeline-status.ts';
 
 const MINUTE_MS = 60_000;

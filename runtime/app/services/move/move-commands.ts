@@ -20,20 +20,24 @@ import {
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition, mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import { OWN_TOPICS_PATH, replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
-import { type KafkaAddress, parseKafkaAddress } from '../../../events/move/kafka-address.ts';
 import {
+  checkNotGrown,
   type FinishedMove,
+  HAS_MEMBERS,
+  type KafkaAddress,
   type MoveContext,
+  type MoveProgress,
+  type MoveReport,
   type MoveRequest,
   moveByAddress,
+  OpenMarks,
+  parseKafkaAddress,
   type Route,
   routeFromKafka,
   routeToKafka,
+  TopicCopy,
   withCause,
-} from '../../../events/move/move-by-address.ts';
-import { HAS_MEMBERS } from '../../../events/move/move-sides.ts';
-import { checkNotGrown, type MoveProgress, type MoveReport, TopicCopy } from '../../../events/move/move-topic.ts';
-import { OpenMarks } from '../../../events/move/open-marks.ts';
+} from '../../../events/moves.ts';
 import { type CopyReport, copyRegistry } from '../../../events/registry/copy-registry.ts';
 import { externalApi } from '../../../events/registry/external-registry.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';

@@ -17,11 +17,10 @@ import {
 import { type StepShape, topicsOf } from '../../../../core/events/plan/config-shape.ts';
 import { deadLetterTopicOf, stateTopicOf, TOPICS_PATH } from '../../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
-import { changeMoves, readMoves } from '../../../events/move/stored-moves.ts';
+import { changeMoves, readMoves } from '../../../events/moves.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
-import type { MemberSource } from '../../../events/topics/consume/member-source.ts';
-import type { EventLog } from '../../../events/topics/event-log.ts';
+import type { EventLog, MemberSource } from '../../../events/topics.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
@@ -135,7 +134,7 @@ export class TopicPlaces {
   /** Pipelines keep the order of their keys, or refuse the growth. Consumers cannot, so it names those that are behind. */
   async growExternal(pipelines: Pipelines, { topic, partitions, others }: Growth): Promise<void> {
     this.checkMayGrow(pipelines, topic);
-    const { laggingGroups } = await import('../../../events/topics/groups/broker-places.ts');
+    const { laggingGroups } = await import('../../../events/topics.ts');
     const end = await pipelines.externalTopic(topic)?.end();
     const lagging = end && end.offsets.length < partitions ? await laggingGroups(this.#znodes, topic, end) : [];
     await pipelines.growExternalTopic(topic, partitions, others);

@@ -8,7 +8,7 @@ import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
-import type { TopicLog } from '../../../events/topics/topic-log.ts';
+import type { TopicLog } from '../../../events/topics.ts';
 import { MergingReaders, positionAt, type ReaderOutput } from '../../../kit/merging-readers.ts';
 import { idleTimer, within } from '../../../kit/race-abort.ts';
 import type { Observable } from '../../../kit/rxjs.ts';
@@ -61,10 +61,7 @@ export class LogObservers {
     // A reader that is about to end has no position, so that it takes no more subscribers.
     signal.addEventListener('abort', () => output.send([]));
     const read = async (): Promise<void> => {
-      const [from, { followTopic }] = await Promise.all([
-        endOf(topic),
-        import('../../../events/topics/consume/topic-follow.ts'),
-      ]);
+      const [from, { followTopic }] = await Promise.all([endOf(topic), import('../../../events/topics.ts')]);
       for await (const { deliveries, gaps, place } of followTopic({ open, from, signal })) {
         if (!hasSubscribers) return;
         if (gaps.length > 0) output.send(gaps);

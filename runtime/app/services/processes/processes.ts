@@ -17,7 +17,7 @@ import type { Neighbours } from '../../../../core/hooks/steps.ts';
 import type { ClientOptions, ObservableClient } from '../../../client/index.ts';
 import { seedZnodes } from '../../../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../../../events/shared/seams.ts';
-import type { GroupProcesses } from '../../../events/topics/groups/previous-owners.ts';
+import type { GroupProcesses } from '../../../events/topics.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';

@@ -12,7 +12,7 @@ import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
 import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import { BROKERS_PATH, brokerGroupsPath } from '../../../events/topics/groups/broker-member.ts';
+import { BROKERS_PATH, brokerGroupsPath } from '../../../events/topics.ts';
 import { DEAD_LETTERS_MAX } from '../../../pipelines/event-path/dead-letters/dead-letters.ts';
 import type { PipelinesHost } from '../health/pipelines-host.ts';
 import { endOf, readBetween } from '../observers/external-reads.ts';

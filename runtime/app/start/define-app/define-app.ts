@@ -18,7 +18,7 @@ import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { ObservableClient } from '../../../client/observable-client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
-import type { DeliveryOf, EventConsumer } from '../../../events/topics/consume/consumer.ts';
+import type { DeliveryOf, EventConsumer } from '../../../events/topics.ts';
 import {
   type ConsumeBatch,
   type ConsumeOptions,
@@ -26,7 +26,7 @@ import {
   type ConsumerOptions,
   type ConsumeWork,
   checkConsume,
-} from '../../../events/topics/consume/consumer-options.ts';
+} from '../../../events/topics.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { endAt } from '../../../kit/end-at.ts';

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { StandbyThreads } from '../../../ensemble/replica/standby-threads.ts';
+import type { StandbyThreads } from '../../../ensemble/replicas.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
 import { useOfDirectories } from '../../data/directory/data-directories.ts';
 import { JOIN_FOLDER, JoinFolder } from '../../data/directory/join-folder.ts';

@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { checkTakesGuests, OWNER_STOPS } from '../../../compat/app/older-owner.ts';
-import { StandbyThreads } from '../../../ensemble/replica/standby-threads.ts';
+import { StandbyThreads } from '../../../ensemble/replicas.ts';
 import { AdminClient } from '../../../kit/admin/admin-client.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { type DirectoryLock, lockDirectory } from '../../../kit/files/directory-lock.ts';

@@ -4,9 +4,8 @@ import { judge, refusalOf } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { currentComparison } from '../../../compat/app/older-comparison.ts';
 import { skipIfTooLarge, ZnodeTooLarge } from '../../../compat/app/older-owner.ts';
-import { ensemblePorts } from '../../../ensemble/replica/ensemble-ports.ts';
-import { readSecurity } from '../../../ensemble/security/read-security.ts';
-import { checkDataDirectory } from '../../../ensemble/storage/data-directory.ts';
+import { checkDataDirectory } from '../../../ensemble/files.ts';
+import { ensemblePorts, readSecurity } from '../../../ensemble/settings.ts';
 import { pipelineSeams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { systemCodeOf } from '../../../kit/files/storage-errors.ts';
@@ -156,7 +155,7 @@ export async function loadOwnerCode(): Promise<void> {
     import('../../../events/store/sqlite-engine.ts').then(({ preloadEngine }) => preloadEngine()),
     import('../../../events/shared/client-znodes.ts'),
     import('../../../events/shared/tree-access/client-tree.ts'),
-    import('../../../events/topics/open-event-log.ts'),
+    import('../../../events/topics.ts'),
   ]);
   import.meta.runImports?.();
 }

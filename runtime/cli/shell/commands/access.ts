@@ -1,6 +1,6 @@
 /** Commands for identities and permissions: addauth, getAcl, setAcl, whoami. */
 
-import type { Acl } from '../../../../core/ensemble/jute/acl.ts';
+import type { Acl } from '../../../../core/ensemble/index.ts';
 import { EnsembleError } from '../../../../core/kit/errors.ts';
 import type { Client } from '../../../client/client.ts';
 import { listPaths, readSubtree } from '../../../client/requests/subtree.ts';

@@ -3,8 +3,7 @@
  * the files of a data directory.
  */
 
-import type { Blame, BlameMark } from '../../../../core/ensemble/history/blame-scan.ts';
-import type { PathChange } from '../../../../core/ensemble/history/range-diff.ts';
+import type { Blame, BlameMark, PathChange } from '../../../../core/ensemble/index.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { formatSessionId } from '../../../../core/kit/ids.ts';
 import { parseTime } from '../../../../core/kit/written-time.ts';

@@ -13,7 +13,7 @@ import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/de
 import { keyOf, redact, valueAt } from '../../../../core/events/plan/redaction.ts';
 import { type Path, secretKindOf } from '../../../../core/events/plan/secrets.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
-import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
+import { allPorts } from '../../../ensemble/settings.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { mainThreadLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
