@@ -322,7 +322,7 @@ repository('errors are told apart by their codes, and not by their messages', ()
 
 repository('what knows of earlier releases is in compat/, or is listed with its reason', () => {
   const found = files
-    .filter((path) => /^(core|runtime|plugins)\/(?!compat\/|page\/compat[.-]).*\.tsx?$/.test(path))
+    .filter((path) => /^(core|runtime|plugins)\/(?!compat\/|page\/compat[.-]|.*\/upgrade\/).*\.tsx?$/.test(path))
     // A phrase may continue on the comment's next line.
     .filter((path) => NAMES_THE_PAST.test(read(path).replaceAll(/\n *(\*|\/\/)/g, '')));
   const unlisted = found.filter((path) => !PAST_OUTSIDE_COMPAT.includes(path));

@@ -22,13 +22,10 @@ import { wholeNumber } from '../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../core/events/topics/names.ts';
 
 /** The latest format that this release can open. */
-export const READABLE_FORMAT = 17;
+export const READABLE_FORMAT = 18;
+export const DATA_FORMAT = READABLE_FORMAT;
 /** Of an app that runs a definition on a durable topic: see streams/converter.ts. */
 export const DEFINITIONS_FORMAT = 16;
-/** What a worker's start writes. It does not rise with `READABLE_FORMAT`. */
-const START_FORMAT = 13;
-/** A stand-in runs no pipeline, and writes nothing that this format lacks. So an upgraded web process does not lock its worker out. */
-const STAND_IN_FORMAT = 11;
 
 /** Ends the name of a guest's ticket, which has no room for more: `READABLE_FORMAT` as a capital digit of base 36. */
 export const READABLE_LETTER = READABLE_FORMAT.toString(36).toUpperCase();
@@ -52,11 +49,13 @@ export function firstFreeIdIn(fields: Readonly<Record<string, unknown>>): number
   return wholeNumber(PRODUCER_IDS_PATH, fields, fields.format === undefined ? 'next' : 'free');
 }
 
-/** The znode's fields after a reservation. */
-export function withFormat(free: number, before: Readonly<Record<string, unknown>>, isStandIn: boolean) {
-  const format = Math.max(isStandIn ? STAND_IN_FORMAT : START_FORMAT, Number(before.format) || 0);
-  // An older worker drops `workerReads`. So a stand-in can tell whether a later format would lock its worker out.
-  return { ...formatFieldsOf(format), free, workerReads: isStandIn ? before.workerReads : READABLE_FORMAT };
+/** The znode's fields after a reservation. Only an upgrade changes the format. */
+export function withFreeId(free: number, before: Readonly<Record<string, unknown>>) {
+  return before.format === undefined ? { next: free } : { ...before, free };
+}
+
+export function withCurrentFormat(before: Readonly<Record<string, unknown>>) {
+  return { ...formatFieldsOf(DATA_FORMAT), free: firstFreeIdIn(before) };
 }
 
 /**
@@ -64,6 +63,9 @@ export function withFormat(free: number, before: Readonly<Record<string, unknown
  * Nothing else would stop them on an external ensemble.
  */
 export const FORMAT_NAME = /^@format-(\d+)-/;
+
+/** The error of an earlier release shows this name, so it says what to do. */
+export const FORMAT_CHILD = `@format-${DATA_FORMAT}-needs-a-newer-threadkeeper`;
 
 /** @param names  the catalog's children. @returns 0 unless a feature has raised the format */
 export function formatAmong(names: readonly string[]): number {

@@ -21,7 +21,6 @@ export interface OpenEventLogOptions {
   readonly log: Log;
   /** See `EventLogOptions`. */
   readonly firstOffset?: number | undefined;
-  readonly isStandIn?: boolean;
   readonly isOnlyWriter?: boolean;
   /** Only for an ensemble in memory. */
   readonly memory?: MemoryParts;
@@ -35,7 +34,6 @@ export async function openEventLog({
   log,
   memory,
   firstOffset,
-  isStandIn = false,
   isOnlyWriter = false,
 }: OpenEventLogOptions): Promise<EventLog> {
   const hosts = inMemory
@@ -56,7 +54,6 @@ export async function openEventLog({
     run,
     firstOffset,
     firstProducerId,
-    isStandIn,
     isOnlyWriter,
     directories: inMemory ? undefined : directories,
     ignoresCase: !inMemory && directories !== undefined && ignoresCase(directories.dataDir),

@@ -17,6 +17,8 @@ export interface CatalogAccess {
   withStoredNames(config: Config, origin: string): Promise<Config>;
   /** Compares the configuration with what is stored. Changes nothing. */
   check(config: Config, occasion: 'start' | 'reload'): Promise<Admission>;
+  /** @internal Takes the data of these pipelines to today's format. @throws ConfigError, before it changes anything */
+  upgrade?(config: Config, checked: CheckedConfig, origin: string): Promise<void>;
   /** Where events for this topic go. That is another topic if this one was renamed with its pipeline. */
   currentTopic(topic: string): string;
   /** The topics on Kafka that pipelines have which the configuration lacks. */

@@ -104,7 +104,6 @@ export class EventLogPart implements Part {
       inMemory: replicas.config.inMemory,
       directories: replicas.config,
       firstOffset: restoreOf(replicas.config)?.firstOffset,
-      isStandIn: role.isStandIn,
       isOnlyWriter: replicas.config.kafkaPort === null,
       log,
       znodes,

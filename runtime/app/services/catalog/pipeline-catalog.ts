@@ -46,6 +46,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
+import type { CheckedConfig } from '../../../pipelines/base/config/check-pipelines.ts';
 import { type Config, withStoredNames } from '../../../pipelines/base/config/pipeline-config.ts';
 import {
   ADMITTED,
@@ -71,6 +72,7 @@ import { RenamedTopics } from './renamed-topics.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
 import { UnreadOnKafka } from './unread-on-kafka.ts';
 import { UnreadTopics } from './unread-topics.ts';
+import { upgradeData } from './upgrade/upgrade.ts';
 import { WaitingWork } from './waiting-work.ts';
 
 /** How long a start or a reload waits for Kafka to say what one pipeline has left. */
@@ -279,7 +281,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   async check(config: Config, occasion: 'start' | 'reload'): Promise<Admission> {
-    if (occasion === 'start' && (await this.#isExempt()))
+    if (occasion === 'start' && (await this.#isExempt(config)))
       return { ...ADMITTED, record: () => this.#followStoredRenames() };
     const wanted = wantedBy(config);
     const compare = () => this.#compare(wanted, config, occasion === 'reload' ? this.#ownPool : []);
@@ -299,6 +301,13 @@ export class PipelineCatalog implements CatalogAccess {
     const { refused, warned } = judge(mismatches, isEarlier ? { strict: false } : config);
     const added = first.changes.flatMap(({ before, after }) => (before === null ? after.storedName : []));
     return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), added, record };
+  }
+
+  async upgrade(config: Config, checked: CheckedConfig, origin: string): Promise<void> {
+    if (await this.#isExempt(config)) return;
+    const { seams, signal } = this.#options;
+    const topics = () => this.#topics(config, signal);
+    await upgradeData({ config, checked, origin, znodes: this.#znodes, topics, log: seams.log });
   }
 
   async #followRenames(entries: readonly CatalogEntry[]): Promise<void> {
@@ -459,10 +468,9 @@ export class PipelineCatalog implements CatalogAccess {
     return { read, ...(readOnKafka.length > 0 && { readOnKafka }) };
   }
 
-  /** Whether the configuration of the start says nothing about which pipelines exist. */
-  async #isExempt(): Promise<boolean> {
-    const { wantsPipelines, config } = this.#options;
-    if (!wantsPipelines) return true;
+  /** Whether the configuration says nothing about which pipelines exist. */
+  async #isExempt(config: Config): Promise<boolean> {
+    if (!this.#options.wantsPipelines) return true;
     // A plain ensemble must start even if other clients have closed our znodes to it.
     return config.pipelines.length === 0 && !(await readCatalog(this.#znodes).then(Boolean, () => false));
   }

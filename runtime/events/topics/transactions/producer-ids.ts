@@ -2,7 +2,7 @@
 
 import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../../core/events/topics/names.ts';
-import { firstFreeIdIn, withFormat } from '../../../compat/events/data-format.ts';
+import { firstFreeIdIn, withCurrentFormat, withFreeId } from '../../../compat/events/data-format.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 
 /** A writer needs a new number after each refusal, handlers' transactions after 32,767 of them. */
@@ -11,14 +11,12 @@ const BLOCK = 1_000_000;
 export class ProducerIds {
   readonly #znodes: EventZnodes;
   readonly #first: number;
-  readonly #isStandIn: boolean;
   #next = 0;
   #end = 0;
   #reserving: Promise<void> | null = null;
 
   /** @param first  after a restore, producers may still have numbers that the znode has forgotten */
-  constructor(znodes: EventZnodes, first = 0, { isStandIn = false } = {}) {
-    this.#isStandIn = isStandIn;
+  constructor(znodes: EventZnodes, first = 0) {
     this.#first = first;
     this.#znodes = znodes;
   }
@@ -42,10 +40,10 @@ export class ProducerIds {
 
   async #reserve(): Promise<void> {
     for (;;) {
-      const { data, version } = await this.#znodes.ensure(PRODUCER_IDS_PATH, jsonBytes({ next: 0 }));
+      const { data, version } = await this.#znodes.ensure(PRODUCER_IDS_PATH, jsonBytes(withCurrentFormat({ next: 0 })));
       const fields = parseJsonZnode(PRODUCER_IDS_PATH, data);
       const next = Math.max(firstFreeIdIn(fields), this.#first);
-      const reserved = jsonBytes(withFormat(next + BLOCK, fields, this.#isStandIn));
+      const reserved = jsonBytes(withFreeId(next + BLOCK, fields));
       const op = { type: 'set', path: PRODUCER_IDS_PATH, data: reserved, version } as const;
       if ((await this.#znodes.commit([op])) === 'conflict') continue;
       this.#next = next;
