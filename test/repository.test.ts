@@ -131,7 +131,6 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'core/kit/deep-data.ts': 'errors of V8',
   'core/kit/errors.ts': 'stored dead letters have only the whole message',
   'core/kit/fields.ts': "hides a secret, also in the message of a plugin's field",
-  'plugins/compat/runs/complete-calls.ts': 'earlier releases send no code',
   'plugins/propagators/kafka/index.ts': 'errors of Node.js',
   'plugins/runs/values.ts': 'errors of V8',
   'runtime/app/data/backup/copy.ts': 'replaces a temporary path, whatever the wording',

@@ -87,7 +87,6 @@ export function retry(turn: Turn, job: Job): void {
   // The job's parent has already received its failure and moved on. If the job ran again, nobody would own that work.
   if (isOwned(job.start.event) && action !== 'release' && !job.run?.isExhausted) return;
   turn.hasActed = true;
-  turn.voidsRetry = true;
   RETRY_ACTIONS[action](turn, job);
 }
 

@@ -4,7 +4,6 @@
  */
 
 import { RequestError } from '../../core/hooks/index.ts';
-import { isRetried } from '../compat/job/older-handles.ts';
 import { type Conditions, isLater, withDecision } from '../runs/commands.ts';
 import { isOwned, isSameChild } from '../runs/owner.ts';
 import { CANCEL_ACTIONS, discardTask, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
@@ -19,7 +18,6 @@ import { beginTurn, type Circumstances, type Rules, type Turn } from './turn.ts'
 export function apply(before: JobRecord | undefined, input: Input, rules: Rules, circumstances: Circumstances): Turn {
   const turn = beginTurn(before, rules, circumstances);
   const { job } = turn.record;
-  if (job !== undefined && isRetried(job.phase, circumstances.labels)) retry(turn, job);
   if (input.type === 'start') onStart(turn, input);
   else if (input.type === 'refusal') onRefusal(turn, input.error);
   else if (job !== undefined) applyToJob(turn, job, input);

@@ -1,9 +1,7 @@
 /** Turns a finished turn into the handler's result: the record, its labels, timers and entries, and the replies that are due. */
 
-import type { HandlerContext, TypedResult } from '../../core/hooks/index.ts';
+import type { TypedResult } from '../../core/hooks/index.ts';
 import { entryChangesOf } from '../compat/job/old-runs.ts';
-import { answerAskers } from '../compat/job/older-handles.ts';
-import { keepsLongForm } from '../compat/runs/old-records.ts';
 import { traceAndPriorityOf } from '../runs/attempts.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { dropOutcomes, keepOutcome, OUTCOME_KEEP_MS } from '../runs/outcomes.ts';
@@ -22,25 +20,20 @@ export const FORGOTTEN = {
 
 type Commit = { -readonly [Name in keyof TypedResult]: TypedResult[Name] } & { stream?: null; priority?: unknown };
 
-export function commitOf(turn: Turn, loaded: Loaded, key: string, context: HandlerContext): TypedResult {
+export function commitOf(turn: Turn, loaded: Loaded, key: string): TypedResult {
   const { record, replies, tasks } = turn;
   const { job } = record;
   if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
 
   if (job?.owner !== undefined) tellParent(turn, loaded.record?.job);
   for (const ended of turn.answers) replies.push(...repliesToCallers(ended));
-  // Read the result first, because a large one is about to leave the record.
-  const result = job?.result?.value;
   const entries = { ...entryChangesOf(record, loaded), ...updateOutcomes(turn) };
-  answerAskers(turn, result);
 
-  const timers = timersOf(record, turn.rules.keepMs);
-  if (turn.voidsRetry) timers.retry = null;
   const { trace, priority } = traceAndPriorityOf(job?.start.event);
   const commit: Commit = {
-    state: keepsLongForm(context) ? record : storedOf(record, key),
+    state: storedOf(record, key),
     labels: labelsOf(record),
-    timers,
+    timers: timersOf(record, turn.rules.keepMs),
     trace,
     priority,
   };

@@ -167,7 +167,7 @@ export function defineJob<
     moreOptions: ['timeoutMs', 'ifOpen', 'schedule'],
     view: viewOf(rules),
     reader: readerOf(rules),
-    expiry: expiryOf(rules, keepTimesOf(definition, Infinity)),
+    expiry: expiryOf(keepTimesOf(definition, Infinity)),
     ...attemptsOf(name),
   });
 }

@@ -15,10 +15,9 @@ import type {
   TypedResult,
 } from '../../core/hooks/index.ts';
 import type { RunHost } from '../../core/hooks/run-host.ts';
-import { askForResult } from '../compat/job/older-handles.ts';
 import { commandOfTimer } from '../compat/runs/timer-commands.ts';
 import { skipped } from '../runs/attempts.ts';
-import { COMMANDS, isCommand, isCommandFor } from '../runs/commands.ts';
+import { isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
 import { messageOf, UsageError } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
@@ -96,7 +95,6 @@ export class JobHandler {
     const { pipeline, pipelineNames = [pipeline] } = this.#context;
     if (event.type === this.#definition.startOn) return this.#onStart(event, call);
     if (isCommand(event) && !isCommandFor(call, pipelineNames)) return {};
-    if (event.type === COMMANDS.result) return this.#onAsk(call);
     const command = commandOf(call);
     if (command === null) return this.#onOtherEvent(event, call);
     if (isOwned(event)) return this.#onParent(call, command);
@@ -153,11 +151,6 @@ export class JobHandler {
     return originalOf(record, call.event, this.#definition, this.#context.clock.now()) !== undefined;
   }
 
-  async #onAsk(call: JobCall): Promise<TypedResult> {
-    const { record } = await load(call);
-    return await askForResult(call, this.#look(record, call), (addTo) => this.#apply(call, { type: 'look' }, addTo));
-  }
-
   #onOtherEvent(event: CloudEvent, call: JobCall): TypedResult {
     const [expected, found] = [this.#definition.startOn, event.type].map((type) => JSON.stringify(type));
     const { status } = call.labels;
@@ -178,7 +171,7 @@ export class JobHandler {
     if (name === 'continue') return await this.#apply(call, { type: 'timer' });
     if (name === 'forget') {
       const { record } = await load(call, 'without result');
-      const latest = this.#look(record, call);
+      const latest = this.#look(record);
       if (latest?.job === undefined || forgetAtMs(latest, this.#definition.keepMs) !== undefined) return FORGOTTEN;
     }
     return await this.#apply(call, { type: 'look' });
@@ -240,10 +233,10 @@ export class JobHandler {
     return await this.#apply(call, { type: 'refusal', error: messageOf(error) });
   }
 
-  /** Returns the record as the next call will find it, after a repair by hand or a retry by its label. */
-  #look(record: JobRecord | undefined, { labels }: JobCall): JobRecord | undefined {
+  /** Returns the record as the next call will find it, after a repair by hand. */
+  #look(record: JobRecord | undefined): JobRecord | undefined {
     if (record === undefined) return undefined;
-    return apply(record, { type: 'look' }, this.#definition, { nowMs: this.#context.clock.now(), labels }).record;
+    return apply(record, { type: 'look' }, this.#definition, { nowMs: this.#context.clock.now() }).record;
   }
 
   /** Applies an input. Most jobs need no reads, so this usually returns without a promise. */
@@ -270,11 +263,11 @@ export class JobHandler {
     loaded: Loaded & Pick<Turn, 'stage' | 'isTaskUncertain'>,
     addTo?: AddToTurn,
   ): TypedResult & RunResult {
-    const { labels, isUncertain } = call;
+    const { isUncertain } = call;
     const { record: before, stage, isTaskUncertain } = loaded;
     const key = call.key ?? '';
     const nowMs = this.#context.clock.now();
-    const turn = apply(before, input, this.#definition, { nowMs, stage, isTaskUncertain, labels, isUncertain });
+    const turn = apply(before, input, this.#definition, { nowMs, stage, isTaskUncertain, isUncertain });
     addTo?.(turn);
     checkInvariants(before, turn.record);
     if (call.watch) reportEnds(call.watch, before?.job, turn);
@@ -286,7 +279,7 @@ export class JobHandler {
       this.#inform(key, 'ignored', "a start is dropped, because its job is open and ifOpen is 'ignore'");
     const trip = call.offersTrip && tripOf(this.#tripHost, key, turn);
     if (trip) return { trip, tasks: turn.tasks };
-    return commitOf(turn, loaded, key, this.#context);
+    return commitOf(turn, loaded, key);
   }
 
   #changeOf(key: string, ref: string): JobRecord | undefined {

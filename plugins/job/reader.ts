@@ -16,7 +16,7 @@ import { latestRun, startsOf } from './repeats.ts';
 import { outcomeOf, outcomeOfJob } from './replies.ts';
 import { isStoredRecord, recordOf } from './stored.ts';
 import type { Rules } from './turn.ts';
-import { committedRecord, show } from './view.ts';
+import { show } from './view.ts';
 
 export function readerOf(rules: Rules): RunReader {
   return {
@@ -29,7 +29,7 @@ export function readerOf(rules: Rules): RunReader {
       return { ...run, phase: phaseOf(run, stage, key.nowMs) };
     },
     standingOf,
-    outcomeOf: (key, wanted) => committedOutcome(committedRecord(rules, key), wanted),
+    outcomeOf: (key, wanted) => committedOutcome(loadViewed(key).record, wanted),
     resultIn,
     startsOf: (key) => startsOf(loadViewed(key).record ?? {}),
     startPlaceOf: (key) => loadViewed(key).record?.job?.start,
@@ -40,7 +40,7 @@ export function readerOf(rules: Rules): RunReader {
       return stage === 'running' || hasFailed ? undefined : stage;
     },
     listed(key) {
-      const record = committedRecord(rules, key);
+      const { record } = loadViewed(key);
       if (record === undefined) return undefined;
       const can = (command: 'retry' | 'cancel') => record.job !== undefined && takes(record.job.phase, command);
       return {
@@ -51,7 +51,7 @@ export function readerOf(rules: Rules): RunReader {
   };
 }
 
-/** This reports only `done`: a label may have retried a failed job, and a large result is in an entry. */
+/** A shortcut for the usual end: the job is done, and its result is not in an entry. */
 function resultIn(state: unknown, key: string, { run, start }: WantedRun): RunOutcome | undefined {
   const job = isStoredRecord(state) ? recordOf(state, key).job : undefined;
   if (job?.phase !== 'done' || job.result?.entry !== undefined) return undefined;
@@ -75,7 +75,7 @@ function committedOutcome(record: JobRecord | undefined, { run, start }: WantedR
 
 function preview(rules: Rules, key: CurrentKey, events: readonly Delivery[]) {
   const { pipeline, nowMs } = key;
-  const committed = committedRecord(rules, key);
+  const committed = loadViewed(key).record;
   const known = key.stageOf(taskNameOf(committed?.job));
   let record = committed;
   let knownTask = committed?.job?.task;

@@ -43,7 +43,6 @@ export function beginNext(turn: Turn, job: Job, next: Next): void {
 
 function makeWay(turn: Turn, job: Job): void {
   turn.replaced = job;
-  turn.voidsRetry = true;
   turn.clearsStream = true;
 }
 

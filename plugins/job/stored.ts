@@ -4,8 +4,7 @@
  *     { "phase": "done", "id": "…", "partition": 0, "offset": 7, "event": { "id": "…", "time": -2 },
  *       "data": …, "atMs": 1798761600000, "ms": 5, "result": … }
  *
- * `recordOf` gives back exactly what `storedOf` was given. It also takes the long form, which a repair stores, and so does a
- * commit if `keepsLongForm` says so.
+ * `recordOf` gives back exactly what `storedOf` was given. It also takes the long form, which a repair stores.
  */
 
 import type { CloudEvent } from '../../core/hooks/index.ts';

@@ -57,7 +57,7 @@ class JobTrip implements RunTrip {
   queued(): TypedResult {
     const { key, record, job } = this.#queued;
     const turn = beginTurn(undefined, this.#host.definition, { nowMs: job.startedAtMs });
-    return commitOf({ ...turn, record }, { record }, key, this.#host.context);
+    return commitOf({ ...turn, record }, { record }, key);
   }
 
   run(task: Attempt['task']): Promise<unknown> {
@@ -79,7 +79,7 @@ class JobTrip implements RunTrip {
     const turn = apply(record, { type: 'outcome', outcome }, definition, { nowMs: context.clock.now() });
     if (turn.record.job?.phase !== 'done') return null;
     checkInvariants(record, turn.record);
-    const commit = commitOf(turn, { record }, key, context);
+    const commit = commitOf(turn, { record }, key);
     return commit.entries === undefined ? commit : null;
   }
 }

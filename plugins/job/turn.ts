@@ -1,7 +1,7 @@
 /** One input's effect on a job's key: the record after it, and what else its commit has to do. */
 
 import type { RunTaskSetting } from '../../core/events/entries/run-kind.ts';
-import type { Labels, LaterReply, TaskSetting, TaskStage } from '../../core/hooks/index.ts';
+import type { LaterReply, TaskSetting, TaskStage } from '../../core/hooks/index.ts';
 import type { StepRetry } from '../runs/context.ts';
 import type { TaskData } from './inputs.ts';
 import type { IfOpen } from './phases.ts';
@@ -25,8 +25,6 @@ export interface Circumstances {
   readonly stage?: TaskStage | undefined;
   /** See `RunHost.isTaskUncertain`. Only the cancel of a child needs it. */
   readonly isTaskUncertain?: boolean | null | undefined;
-  /** The key's labels: see `isRetried`. */
-  readonly labels?: Labels | undefined;
   /** A crash may have interrupted this start after its job had begun. */
   readonly isUncertain?: boolean | undefined;
 }
@@ -44,8 +42,6 @@ export interface Turn extends Circumstances {
   replaced?: Job;
   /** The key's stream starts over. */
   clearsStream?: true;
-  /** The job is retried or replaced, so a timer `retry` that is still set must not fire. */
-  voidsRetry?: true;
   /** The start is dropped, as `ifOpen: 'ignore'` asks. */
   hasIgnored?: true;
   /** A cancel or a retry has had an effect. */

@@ -3,12 +3,10 @@
 import type { RunExpiry } from '../../core/events/entries/run-kind.ts';
 import type { StateView, ViewedKey } from '../../core/hooks/index.ts';
 import { heldStackOf } from '../compat/job/old-runs.ts';
-import { isRetried } from '../compat/job/older-handles.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { parentOf } from '../runs/ids.ts';
 import { refusalText } from '../runs/refused-start.ts';
 import type { StepRecord, WorkflowRun } from '../runs/run-state.ts';
-import { apply } from './apply.ts';
 import { heapBytesOf, valueIn } from './large-values.ts';
 import { loadViewed } from './load.ts';
 import { isEnd, type Phase, statusOf } from './phases.ts';
@@ -26,7 +24,7 @@ const STEP_CHARS_MAX = 128 * 1024;
 export function viewOf(rules: Rules): StateView {
   return {
     show(state, key) {
-      const record = committedRecord(rules, key);
+      const { record } = loadViewed(key);
       return record === undefined ? state : show(record, key);
     },
     store: (shown, key) => storeRepair(shown, key, rules),
@@ -34,16 +32,16 @@ export function viewOf(rules: Rules): StateView {
   };
 }
 
-export function expiryOf(rules: Rules, keepMs: KeepTimes): RunExpiry {
+export function expiryOf(keepMs: KeepTimes): RunExpiry {
   return {
     timer: 'forget',
     keepMs,
     dueMsOf(key: ViewedKey): number | undefined {
-      const record = committedRecord(rules, key);
+      const { record } = loadViewed(key);
       return record && forgetAtMs(record, keepMs);
     },
     endedAtMsOf(key) {
-      const { job, next, refusal } = committedRecord(rules, key) ?? {};
+      const { job, next, refusal } = loadViewed(key).record ?? {};
       if (job === undefined) return refusal?.atMs;
       const isOver = isEnd(job.phase) && next === undefined && !isEndedByHand(job);
       return isOver ? Math.max(job.endedAtMs ?? 0, refusal?.atMs ?? 0) : undefined;
@@ -54,14 +52,6 @@ export function expiryOf(rules: Rules, keepMs: KeepTimes): RunExpiry {
     },
     childrenNeededBy: () => [],
   };
-}
-
-/** The key's record, after an older retry that has so far changed only its label. Only a read has a clock. */
-export function committedRecord(rules: Rules, key: ViewedKey & { readonly nowMs?: number }): JobRecord | undefined {
-  const { record } = loadViewed(key);
-  if (record?.job === undefined || !isRetried(record.job.phase, key.labels)) return record;
-  const { nowMs = record.job.startedAtMs } = key;
-  return apply(record, { type: 'retry', conditions: {} }, rules, { nowMs }).record;
 }
 
 export function show(record: JobRecord, key: ViewedKey): WorkflowRun {

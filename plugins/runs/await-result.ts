@@ -183,17 +183,17 @@ async function missingError(queue: Queue, awaited: AwaitedKey): Promise<Error> {
 }
 
 /** Why the key's last start, or the one with this id, is a dead letter. Undefined if it is not. */
-async function refusalOf({ calls, pipeline }: Queue, { key, id, startOn }: AwaitedKey): Promise<string | undefined> {
+async function refusalOf({ runtime, pipeline }: Queue, { key, id, startOn }: AwaitedKey): Promise<string | undefined> {
   const isStart = ({ partitionkey, type, ...event }: Readonly<Record<string, unknown>>): boolean =>
     partitionkey === key && type === startOn && (id === undefined || id === (event.redriveof ?? event.id));
-  return (await calls.deadLetters(pipeline)).findLast(({ event }) => isStart(propertiesOf(event)))?.cause.message;
+  return (await runtime.deadLetters(pipeline)).findLast(({ event }) => isStart(propertiesOf(event)))?.cause.message;
 }
 
 async function timeoutError(queue: Queue, key: string, timeoutMs: number, hasResponded: boolean): Promise<Error> {
   const text = `${nameOfKey(queue.pipeline, key)} has not ended within ${timeoutMs} ms`;
   if (!hasResponded) return new RequestError('timeout', `${text}. No worker has responded`);
   // The worker may have stopped since its last response, so this read has a time limit.
-  const read = () => queue.calls.peek(queue.pipeline, storedKey(key), { type: 'run' }).then(propertiesOf);
+  const read = () => queue.runtime.peek(queue.pipeline, storedKey(key), { type: 'run' }).then(propertiesOf);
   const cause = await within(WORKER_WAIT_MS, undefined, read).then(
     (run) => (run?.status === 'held' ? `. It is held: ${run.error}` : ''),
     (error: unknown) => (lacksWorker(error) ? '. No worker has responded' : ''),

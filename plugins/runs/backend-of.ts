@@ -1,28 +1,33 @@
 /** Makes the one backend for handles, the web page, the commands and `retryRun`. A call goes to a worker, or else to the stored topics. */
 
 import { hasCode } from '../../core/hooks/index.ts';
-import { completeCalls, withGuessedCode } from '../compat/runs/complete-calls.ts';
 import type { ListOptions } from './arguments.ts';
 import type { RunsBackend } from './backend.ts';
-import { liveRuns } from './live-runs.ts';
-import type { Names, Queue, RunsRuntime } from './queue.ts';
+import { type BulkCalls, bulkCallsOf, liveRuns } from './live-runs.ts';
+import type { Names, Queue, QueueRuntime, RunsRuntime } from './queue.ts';
 import { storedRuns } from './stored-runs.ts';
 
 export function queueOf(runtime: RunsRuntime, names: Names, kind?: Partial<Pick<Queue, 'isJob' | 'settings'>>): Queue {
-  return { ...names, runtime, calls: completeCalls(runtime, names), isJob: kind?.isJob, settings: kind?.settings };
+  // The public types of our runtimes hide the other calls.
+  return { ...names, runtime: runtime as QueueRuntime, isJob: kind?.isJob, settings: kind?.settings };
 }
 
-export function backendOf(queue: Queue): RunsBackend {
-  const live = liveRuns(queue);
+/** @throws TypeError for an object that only looks like one of our runtimes */
+export function checkRuntime(call: string, runtime: RunsRuntime): void {
+  if (typeof (runtime as Partial<QueueRuntime> | undefined)?.peek !== 'function')
+    throw new TypeError(`${call} needs an app, a runtime or a test topology: replace a fake runtime with testTopology`);
+}
 
-  function storedAfter(thrown: unknown, name: keyof RunsBackend): RunsBackend {
-    const error = withGuessedCode(thrown, queue.runtime, name);
+export function backendOf(queue: Queue, bulk: BulkCalls = bulkCallsOf(queue)): RunsBackend {
+  const live = liveRuns(queue, bulk);
+
+  function storedAfter(error: unknown): RunsBackend {
     if (!hasCode(error, 'UNKNOWN_PIPELINE') && !hasCode(error, 'UNKNOWN_TOPIC')) throw error;
     return storedRuns(queue, error, both.start);
   }
 
   function call(name: keyof RunsBackend, ...args: unknown[]): unknown {
-    const askStored = (error: unknown) => Reflect.apply(storedAfter(error, name)[name], undefined, args);
+    const askStored = (error: unknown) => Reflect.apply(storedAfter(error)[name], undefined, args);
     try {
       const response = Reflect.apply(live[name], undefined, args);
       return response instanceof Promise ? response.catch(askStored) : response;
@@ -40,7 +45,7 @@ export function backendOf(queue: Queue): RunsBackend {
         yield one;
       }
     } catch (error) {
-      yield* storedAfter(error, 'list').list({ ...which, after });
+      yield* storedAfter(error).list({ ...which, after });
     }
   }
 

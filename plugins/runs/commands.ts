@@ -1,6 +1,7 @@
-/** The commands that cancel a run, retry it, and ask for its result. Each form of a cancel or a retry becomes one `Command` here. */
+/** The commands that cancel a run or retry it. Each form of a cancel or a retry becomes one `Command` here. */
 
 import type { CloudEvent, Delivery } from '../../core/hooks/index.ts';
+import { isObsoleteRequest } from '../compat/runs/old-records.ts';
 import { propertiesOf } from './errors.ts';
 import { isOwned } from './owner.ts';
 import type { ErrorRecord } from './run-state.ts';
@@ -9,7 +10,6 @@ import type { ErrorRecord } from './run-state.ts';
 export const COMMANDS = {
   cancel: 'threadkeeper.run.cancel',
   retry: 'threadkeeper.run.retry',
-  result: 'threadkeeper.run.result',
 } as const;
 
 /** The data of a cancel or a retry. */
@@ -61,32 +61,26 @@ export interface RunOutcome {
   /** For a cancelled job that is a child: an attempt may have had its effect. */
   readonly isInterrupted?: true | undefined;
   readonly value?: unknown;
-  /** The outcome is too large for a reply, and is in this entry. */
+  /** A large result is in this entry. */
   readonly entry?: string | undefined;
 }
 
-export function isCommand({ type }: CloudEvent): boolean {
-  return Object.values<string>(COMMANDS).includes(type);
+export function isCommand(event: CloudEvent): boolean {
+  return event.type === COMMANDS.cancel || event.type === COMMANDS.retry || isObsoleteRequest(event);
 }
 
 /**
  * Whether a command is meant for this pipeline. Several workflows may read one topic, and each of them gets every command.
  *
  *     a published command   is for the pipeline in its `to`, which may also give that pipeline's former name
- *     a request             is for the pipeline that replies, except if that pipeline is named in its `unless`
+ *     a request             is for the pipeline that replies
  *     a parent's cancel     is for all of them, as the parent's start was
- *
- * A request may follow a published cancel, as in compat/runs/basic-runs.ts. Its `unless` keeps the two from both
- * acting. So that request acts only if the worker does not know the name, as during a rename.
  */
 export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
   if (isOwned(event)) return true;
-  const { to, unless } = propertiesOf(event.data);
-  const isOurs = (address: unknown): boolean => {
-    const { pipeline, formerly = pipeline } = propertiesOf(address);
-    return pipelineNames.includes(pipeline) || pipelineNames.includes(formerly);
-  };
-  return replyId === undefined ? isOurs(to) : !isOurs(unless);
+  if (replyId !== undefined) return !isObsoleteRequest(event);
+  const { pipeline, formerly = pipeline } = propertiesOf(propertiesOf(event.data).to);
+  return pipelineNames.includes(pipeline) || pipelineNames.includes(formerly);
 }
 
 /** @param cancelOn  the type of another event that cancels the run */

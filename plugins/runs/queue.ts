@@ -1,8 +1,6 @@
 /** A queue is the runs of one job or workflow, as a caller sees them: their names, and the runtime that leads to them. */
 
 import type { Observable } from 'rxjs';
-import type { Decided } from '../../core/events/entries/run-kind.ts';
-import type { KeyPage, RunPageRequest } from '../../core/events/entries/run-listing.ts';
 import { type Entry, type EventInit, hasCode, type TopicRef } from '../../core/hooks/index.ts';
 import { checkKey, type ListOptions, type StartOptions } from './arguments.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
@@ -11,7 +9,7 @@ import type { RunQuery } from './reader.ts';
 import type { RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 import type { Selection } from './selected.ts';
 
-/** What `runsOf` needs. An app, any other runtime and a test topology have it. */
+/** What `runsOf` takes: an app, any other runtime or a test topology. It calls more than this type shows, so you cannot write your own. */
 export interface RunsRuntime {
   publish(topic: TopicRef, event: EventInit): Promise<void>;
   request(
@@ -19,9 +17,7 @@ export interface RunsRuntime {
     event: EventInit,
     options: Omit<ResultOptions, 'id'> & { readonly pipeline: string },
   ): Promise<unknown>;
-  catchUp(pipeline: string): Promise<Readonly<Record<string, number>>>;
   stateOf<State>(pipeline: string, key: string): Promise<State | undefined>;
-  stateOf$<State>(pipeline: string, key: string): Observable<State | undefined>;
   states<State>(
     pipeline: string,
     options: object,
@@ -57,46 +53,42 @@ export interface ResultOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What our own runtimes have besides. `completeCalls` stands in for any that is missing, so that no other file asks. */
-export interface InternalCalls {
+/** All that a handle calls. The optional members are special to an app or to a test topology. */
+export interface QueueRuntime extends RunsRuntime {
   peek(pipeline: string, key: string, query: RunQuery): Promise<unknown>;
   peekUntil(pipeline: string, key: string, query: RunQuery, options: WaitOptions): Promise<Waited<unknown>>;
   peek$(pipeline: string, key: string, query: RunQuery): Observable<unknown>;
   peekChanges$(pipeline: string, query: RunQuery): Observable<unknown>;
   peekRuns(request: ListOptions & { readonly pipeline: string; readonly limit: number }): Promise<RunPage>;
-  /** Only the worker's own process has it. */
-  findKeys(request: RunPageRequest): Promise<KeyPage>;
   peekRunCounts(pipeline: string, prefix?: string): Promise<Record<RunPhase, number>>;
   commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', conditions?: Conditions): Promise<boolean>;
-  decide(pipeline: string, decision: Decision): Promise<Decided>;
+  commandRuns(pipeline: string, decision: Decision): Promise<number>;
   removeRuns(pipeline: string, which: object): Promise<number>;
   /** These three use the stored topics. They resolve with nothing if the names are wrong, or nothing can be stored for them. */
   peekAbsent(request: Names): Promise<unknown>;
   peekAbsentKey(request: Names): Promise<unknown>;
   pauseAbsent(request: Names): Promise<unknown>;
-  raiseFormat(request: { readonly format: number; readonly feature: string }): Promise<void>;
   deadLetters(pipeline: string): Promise<readonly Letter[]> | readonly Letter[];
   status(): unknown;
   /** Any other call would start an app, with the code that is yet to be checked. */
-  withoutStart<Result>(read: (source: Pick<RunsRuntime, 'states' | 'entries'>) => Promise<Result>): Promise<Result>;
+  withoutStart?<Result>(read: (source: Pick<RunsRuntime, 'states' | 'entries'>) => Promise<Result>): Promise<Result>;
   /** Whether the topic takes a Date as it is. A transport turns all data into JSON. */
-  keepsInstances(topic: string): boolean;
+  keepsInstances?(topic: string): boolean;
   /** In a test topology, the id follows from the seed, so that a test repeats exactly. */
-  newEventId(): string;
-  hasVirtualClock(): boolean;
+  newEventId?(): string | undefined;
+  hasVirtualClock?(): boolean;
   /** Lets a test topology print why a result does not come. */
-  watchResult(run: { readonly pipeline: string; readonly key: string }, result: Promise<unknown>): void;
+  watchResult?(run: { readonly pipeline: string; readonly key: string }, result: Promise<unknown>): void;
 }
 
 export type Names = Readonly<Record<'pipeline' | 'topic', string>>;
 export type Decision = Selection & { readonly id: string; readonly command: 'cancel' | 'retry' };
 export type KeyAndRun = { readonly key: string; readonly run: WorkflowRun };
-type RunPage = { readonly entries: Iterable<KeyAndRun> | AsyncIterable<KeyAndRun>; readonly next: string | null };
+type RunPage = { readonly entries: readonly KeyAndRun[]; readonly next: string | null };
 type Letter = { readonly event: unknown; readonly cause: { readonly message: string } };
 
 export interface Queue extends Names {
-  readonly runtime: RunsRuntime;
-  readonly calls: InternalCalls;
+  readonly runtime: QueueRuntime;
   readonly isJob: boolean | undefined;
   /** Undefined for a caller without the definition, which therefore cannot read the stored topics. */
   readonly settings: ReadSettings | undefined;
@@ -116,8 +108,6 @@ export interface ReadSettings {
 export interface WaitOptions {
   readonly waitMs: number;
   readonly signal?: AbortSignal | undefined;
-  /** If you wait for a cancel, these are its conditions. */
-  readonly conditions?: Conditions;
 }
 
 export interface Waited<Value> {
@@ -135,8 +125,8 @@ export function lacksWorker(error: unknown): boolean {
 }
 
 /** Whether work waits for a pipeline of this name, which the worker does not have yet, or no longer has. */
-export async function isAwaited({ calls, pipeline }: Queue): Promise<boolean> {
-  const { leftBehind } = propertiesOf(await calls.status());
+export async function isAwaited({ runtime, pipeline }: Queue): Promise<boolean> {
+  const { leftBehind } = propertiesOf(await runtime.status());
   return Array.isArray(leftBehind) && leftBehind.some((one) => one.pipeline === pipeline);
 }
 

@@ -1,10 +1,9 @@
 /** `retryRun`, for jobs and workflows. */
 
-import type { LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
-import { withRetryCommand } from '../compat/runs/complete-calls.ts';
 import { phaseOfRun, takes } from '../job/phases.ts';
-import { backendOf, queueOf } from './backend-of.ts';
+import { backendOf, checkRuntime, queueOf } from './backend-of.ts';
 import { propertiesOf } from './errors.ts';
+import type { RunsRuntime } from './queue.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 
 /**
@@ -16,18 +15,8 @@ import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
  * @param runtime  any kind of runtime, or a test topology
  * @throws RangeError if the key has no such run
  */
-export async function retryRun(
-  runtime: {
-    stateOf(pipeline: string, key: string): Promise<unknown>;
-    setState(
-      pipeline: string,
-      key: string,
-      change: { timers: Record<string, TimerSetting>; labels?: LabelSettings },
-    ): Promise<unknown>;
-  },
-  pipeline: string,
-  key: string,
-): Promise<void> {
+export async function retryRun(runtime: RunsRuntime, pipeline: string, key: string): Promise<void> {
+  checkRuntime('retryRun', runtime);
   const run = propertiesOf(await runtime.stateOf(pipeline, key));
   const { workflow, status, id } = run;
   const where = `key ${JSON.stringify(key)} of pipeline ${pipeline}`;
@@ -36,7 +25,7 @@ export async function retryRun(
   const needed = unmetNeedOf(run);
   if (needed !== null) throw new RangeError(`the run of ${where} is ${status}: you can only retry ${needed}`);
   // A command bypasses the topic, so its name does not matter.
-  const backend = backendOf(queueOf(withRetryCommand(runtime, run), { pipeline, topic: pipeline }));
+  const backend = backendOf(queueOf(runtime, { pipeline, topic: pipeline }));
   if ((await backend.command(key, 'retry')) || status === 'running') return;
   // Another caller may have retried it meanwhile.
   const latest = propertiesOf(await runtime.stateOf(pipeline, key));

@@ -30,14 +30,14 @@ import {
 } from './arguments.ts';
 import { awaitResult, within } from './await-result.ts';
 import type { BackendFor, RunsBackend } from './backend.ts';
-import { backendOf, queueOf } from './backend-of.ts';
+import { backendOf, checkRuntime, queueOf } from './backend-of.ts';
 import type { CheckReport } from './check.ts';
 import type { RunPlugin } from './definition.ts';
 import { propertiesOf } from './errors.ts';
 import type { Names, Queue, ResultOptions, RunsRuntime } from './queue.ts';
 import { eventOf, isAwaited, lacksWorker, nameOfKey, WORKER_WAIT_MS } from './queue.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
-import { keyFor, withKeyAndId } from './repeatable.ts';
+import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 import { retryOfKey, selectionToCancel, selectionToRetry } from './selected.ts';
 import { storeInOrder, withCarriedStart } from './send-with-start.ts';
@@ -74,6 +74,7 @@ export function runsOf<Data, Result>(
 ): RunsHandle<Data, Result> {
   if (definition?.runs === undefined)
     throw new TypeError('runsOf needs a runtime, and what defineJob or defineWorkflow returns');
+  checkRuntime('runsOf', runtime);
   check('runsOf', names, ['pipeline', 'topic']);
   const { pipeline = definition.name, topic = definition.readsTopic ?? definition.name } = names;
   return new RunsHandle(runtime, definition, { pipeline, topic });
@@ -118,7 +119,7 @@ export class Runs<Data = unknown, Result = unknown> {
     checkStartOptions(options, runs?.isJob);
     const givenId = checkedId('start', options.id);
     const { key = keyFor(givenId) } = options;
-    const id = givenId ?? this.#queue.calls.newEventId();
+    const id = givenId ?? this.#newId();
     const event = { ...eventOf(key, type, data), id, ...attributesOf(options) };
     const kept = keepStart(event, this.#queue, runs?.input !== undefined);
     const onSettled = options.key === undefined ? undefined : this.#noteStoring(key);
@@ -130,6 +131,10 @@ export class Runs<Data = unknown, Result = unknown> {
       onSettled?.();
     }
     return { key };
+  }
+
+  #newId(): string {
+    return this.#queue.runtime.newEventId?.() ?? newId();
   }
 
   /** @param key  undefined if the handle has made the key, which then has no earlier events */
@@ -163,7 +168,7 @@ export class Runs<Data = unknown, Result = unknown> {
     const id = checkedId('result', options.id);
     const awaited = { key, id, startOn: this.#definition.startOn ?? 'start', storing: this.#storing.get(key) };
     const result = awaitResult(this.#queue, { ...awaited, backend: this.#backend }, options);
-    this.#queue.calls.watchResult({ pipeline: this.#queue.pipeline, key }, result);
+    this.#queue.runtime.watchResult?.({ pipeline: this.#queue.pipeline, key }, result);
     // `Result` is the type of what `run` has returned.
     return (await result.catch(this.#explain)) as Result;
   }
@@ -209,9 +214,9 @@ export class Runs<Data = unknown, Result = unknown> {
     if (typeof options !== 'number') check('send', options, ['id', 'start']);
     const topic = topicForEvent(this.#queue.topic, this.#definition.runs?.events, type);
     refusePromise('send', data);
-    const id = checkedId('send', options.id) ?? this.#queue.calls.newEventId();
+    const id = checkedId('send', options.id) ?? this.#newId();
     const { start } = options;
-    const to = { queue: this.#queue, definition: this.#definition, startTopic: this.#startTopic };
+    const to = { definition: this.#definition, startTopic: this.#startTopic };
     const store = start === undefined ? this.#backend.send : this.#backend.start;
     let onSettled: (() => void) | undefined;
     try {
@@ -236,10 +241,11 @@ export class Runs<Data = unknown, Result = unknown> {
       checkCommand('cancel', withoutUndo(which));
       return (await this.#backend.cancelAll(selectionToCancel(this.#queue.isJob, { ...which, ...options }))).count;
     }
-    const wait = { conditions: { ...options }, waitMs: WORKER_WAIT_MS };
-    await this.#backend.cancel(which, wait.conditions);
+    await this.#backend.cancel(which, { ...options });
     try {
-      await within(WORKER_WAIT_MS, undefined, (signal) => this.#backend.awaitCancel(which, { ...wait, signal }));
+      await within(WORKER_WAIT_MS, undefined, (signal) =>
+        this.#backend.awaitCancel(which, { waitMs: WORKER_WAIT_MS, signal }),
+      );
     } catch (error) {
       // After any other error, the stored cancel still counts.
       const mayBeMisnamed = hasCode(error, 'UNKNOWN_PIPELINE') || hasCode(error, 'NO_RUNS');
@@ -343,7 +349,7 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
     const { backend, queue, definition } = Runs.partsOf(this);
     const checkRuns = definition.runs?.check;
     if (checkRuns === undefined)
-      throw new TypeError('check needs what defineWorkflow of this release returns. A job is never replayed');
+      throw new TypeError('check needs what defineWorkflow returns. A job is never replayed');
     const handler = 'options' in settings ? settings : undefined;
     return await backend.check((source) =>
       checkRuns({ pipeline: queue.pipeline, topic: queue.topic, source, handler }),
@@ -378,7 +384,7 @@ function attributesOf({ priority, delayMs, attempts, ifOpen }: StartOptions): Re
   return attributes;
 }
 
-/** `stream` may be passed to `map`, which gives it an index. Only a caller that wants `holds` needs a worker that knows them. */
+/** `stream` may be passed to `map`, which gives it an index. */
 function streamOptionsOf(options: RunStreamOptions | undefined) {
   if (typeof options === 'object') check('stream', options, ['holds']);
   return { untilStatus: ENDED_STATUSES, ...(options?.holds === true && { holds: true }) };

@@ -1,30 +1,21 @@
-/**
- * The handle's side of `send` with `start` (E343). Each worker has to understand such an event, so a runtime's first call raises the data
- * format. That and an asynchronous schema delay the publish, and the key's later events must not overtake it.
- */
+/** The handle's side of `send` with `start` (E343). An asynchronous schema delays the publish, and the key's later events must not overtake it. */
 
 import { copyGiven } from '../../core/events/envelope/data-copy.ts';
 import type { EventInit, TopicRef } from '../../core/hooks/index.ts';
 import { andThen, type Maybe, writeEvent } from '../../core/hooks/topic-definition.ts';
-import { checkTakesCarriedStart } from '../compat/runs/old-programs.ts';
 import { check, checkStartOptions, checkStartSize, jsonOf, refusePromise, type SendOptions } from './arguments.ts';
 import { carryingAttributes } from './carried-start.ts';
 import type { RunPlugin } from './definition.ts';
-import type { Queue, RunsRuntime } from './queue.ts';
-
-const NEEDS = { format: 14, feature: 'send with start' } as const;
+import type { RunsRuntime } from './queue.ts';
 
 type Start = NonNullable<SendOptions['start']>;
 
 interface Destination {
-  readonly queue: Queue;
   readonly definition: Pick<RunPlugin, 'startOn' | 'runs'>;
   /** The topic with the schema of `input`. */
   readonly startTopic: TopicRef;
 }
 
-/** The format is never lowered, so each runtime asks only once. */
-const formats = new WeakMap<RunsRuntime, Promise<void> | 'raised'>();
 /** For each key that has a delayed event: resolves once the last one is on its way. */
 const delayed = new WeakMap<RunsRuntime, Map<unknown, Promise<unknown>>>();
 
@@ -38,13 +29,12 @@ export function withCarriedStart(given: EventInit, start: Start, to: Destination
   return andThen(writeEvent(to.startTopic, copyGiven({ type: startOn, data: start.data })), ({ data }) => {
     const attributes = carryingAttributes(startOn, { data, delayMs });
     checkStartSize(jsonOf([event.data, attributes.workflowinput]));
-    return andThen(raiseFormat(to.queue), () => ({ ...event, ...attributes }));
+    return { ...event, ...attributes };
   });
 }
 
 function checkReceiver({ type }: EventInit, { startOn, runs }: Destination['definition']): void {
   if (runs?.isJob) throw new TypeError('send with start needs a workflow, because a job reads no events: use start');
-  checkTakesCarriedStart(runs);
   if (type === startOn || type === runs?.settings?.cancelOn)
     throw new RangeError(
       `send with start needs an event for a waitFor, and ${JSON.stringify(type)} is startOn or cancelOn`,
@@ -57,18 +47,6 @@ function checkStart(start: Start): void {
   check('the start of send', start, ['data', 'delayMs', 'priority']);
   checkStartOptions({ priority: start.priority }, false);
   refusePromise('the start of send', start.data);
-}
-
-function raiseFormat({ runtime, calls }: Queue): Maybe<void> {
-  const known = formats.get(runtime);
-  if (known !== undefined) return known === 'raised' ? undefined : known;
-  const raising = calls.raiseFormat(NEEDS);
-  formats.set(runtime, raising);
-  raising.then(
-    () => formats.set(runtime, 'raised'),
-    () => formats.delete(runtime),
-  );
-  return raising;
 }
 
 /** Calls `store` once the event is ready, and the key's earlier ones are on their way. That is usually at once. */

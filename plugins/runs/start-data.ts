@@ -17,7 +17,7 @@ export interface KeptEvent {
  * @param hasInput  a schema refuses all that JSON cannot hold, with a better message
  * @throws TypeError if the data has a promise; RangeError if it is too large to run
  */
-export function keepStart(event: EventInit, { calls, topic }: Queue, hasInput: boolean): KeptEvent {
+export function keepStart(event: EventInit, { runtime, topic }: Queue, hasInput: boolean): KeptEvent {
   const { data } = event;
   const chars = jsonCharsOf(data);
   if (chars <= TEXT_CHARS_MIN) {
@@ -28,7 +28,7 @@ export function keepStart(event: EventInit, { calls, topic }: Queue, hasInput: b
   if (hasLosses && !hasInput) refusePromise('start', data);
   const json = jsonOf(data);
   checkStartSize(json);
-  if (hasLosses || json === undefined || !canStayText(json) || calls.keepsInstances(topic))
+  if (hasLosses || json === undefined || !canStayText(json) || runtime.keepsInstances?.(topic))
     return keepEvent(event, json);
   return { event: withTextData(event, json), again: () => withTextData(event, json) };
 }

@@ -132,8 +132,8 @@ export class StoredQueue {
   }
 
   async ask(call: 'peekAbsent' | 'peekAbsentKey' | 'pauseAbsent', request: object): Promise<unknown> {
-    const { calls, pipeline, topic, settings } = this.#queue;
-    const response = settings && (await calls[call]({ pipeline, topic, ...request }));
+    const { runtime, pipeline, topic, settings } = this.#queue;
+    const response = settings && (await runtime[call]({ pipeline, topic, ...request }));
     if (response === undefined || response === null) throw this.#error;
     return response;
   }

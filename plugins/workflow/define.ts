@@ -2,7 +2,6 @@
 
 import type { EventOf, HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { RunSetup } from '../../core/hooks/run-host.ts';
-import { warnOfIgnoredEvents } from '../compat/runs/old-programs.ts';
 import { RUN_SCHEMA } from '../compat/runs/old-records.ts';
 import { withConfigured } from '../runs/attempts.ts';
 import type { Stored } from '../runs/context.ts';
@@ -156,11 +155,9 @@ export function defineWorkflow<
   >,
 ): RunPlugin<StartData<Topic, TypedInput<Topic, Input, Data, Spec>>, Stored<Result>> &
   IfDeclared<Events, { readonly events: Events }, unknown> {
-  const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart } = definition;
-  const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition);
+  const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart, events } = definition;
+  const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition) ?? faultInEvents(events);
   if (fault !== null) throw new TypeError(`workflow ${name} ${fault}`);
-  const eventsFault = faultInEvents(definition.events);
-  const events = eventsFault === null ? definition.events : undefined;
   // The handler passes the output of the schema, so the casts are safe.
   const workflow = (given: Options, setup: RunSetup): Workflow => ({
     ...schemasOf(definition),
@@ -198,7 +195,6 @@ export function defineWorkflow<
     },
   });
   // The compiler cannot resolve the conditions in the return type.
-  if (eventsFault !== null) return warnOfIgnoredEvents(plugin, eventsFault) as never;
   return Object.assign(plugin, events && { events }) as never;
 }
 

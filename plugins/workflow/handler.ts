@@ -2,7 +2,7 @@
  * A workflow as a handler: a step is a task, its record is an entry, and the run's status is a label. Each method records what has
  * happened to the run, and life/proceed.ts continues from there.
  *
- * A key has four timers: `continue` for its next deadline, `forget` after its end, and the older forms of `retry` and `cancel`.
+ * A key has two timers: `continue` for its next deadline, and `forget` after its end.
  */
 
 import {
@@ -20,8 +20,6 @@ import {
 import type { RunHost } from '../../core/hooks/run-host.ts';
 import { commandOfTimer } from '../compat/runs/timer-commands.ts';
 import type { StoredState } from '../compat/workflow/formats.ts';
-import { isRetried } from '../compat/workflow/label-retry.ts';
-import { giveResults } from '../compat/workflow/result-requests.ts';
 import { applySettings, skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { carriesStart } from '../runs/carried-start.ts';
@@ -34,7 +32,7 @@ import { catchRejections } from '../runs/scope.ts';
 import { copyOf } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
 import type { HandlerCall } from './inputs.ts';
-import { applyRetry, obey } from './life/commands.ts';
+import { obey } from './life/commands.ts';
 import { reportIgnored, takeEvent, takeEventAlone, takeRefusedStart } from './life/events.ts';
 import { awaitNewerCode } from './life/newer-runs.ts';
 import { onFailureStep } from './life/on-failure.ts';
@@ -135,8 +133,7 @@ export class WorkflowHandler {
   async onTimer(timer: Timer, call: HandlerCall): Promise<TypedResult> {
     const state = stateIn(call);
     if (state === undefined) return FORGOTTEN;
-    const isOver = hasEnded(state) && !isRetried(state, call.labels);
-    if (isOver && timer.name === 'forget') return FORGOTTEN;
+    if (hasEnded(state) && timer.name === 'forget') return FORGOTTEN;
     return await this.#turn(call, (turn) => takeTimer(turn, timer, commandOfTimer(timer)));
   }
 
@@ -290,7 +287,6 @@ async function playTurn(turn: Turn, call: HandlerCall, act: Action): Promise<Typ
   const { head } = run;
   const told = { owner: head.owner, held: head.held, isPaused: head.isPaused };
   const checkInvariants = watchInvariants(run);
-  if (isRetried(head, call.labels)) applyRetry(turn, run.row.retry);
   const { held, stuck } = head;
   const reportEnd = call.watch && watchEnds(call.watch, run);
   turn.watch = call.watch;
@@ -299,7 +295,6 @@ async function playTurn(turn: Turn, call: HandlerCall, act: Action): Promise<Typ
 
   awaitNextUndoAttempt(turn, stuck);
   awaitNewerCode(turn, stuck);
-  giveResults(turn);
   reportEnd?.();
   const hasBegunNext = beginNext(turn);
   if (hasBegunNext) await proceed(turn);

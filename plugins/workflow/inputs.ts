@@ -3,8 +3,7 @@
 import type { Delivery, Handling, KeyAccess, TaskPause } from '../../core/hooks/index.ts';
 import type { RunHost } from '../../core/hooks/run-host.ts';
 import { carriesStart } from '../runs/carried-start.ts';
-import { COMMANDS, type Command, commandOfEvent, isCommand } from '../runs/commands.ts';
-import { propertiesOf } from '../runs/errors.ts';
+import { type Command, commandOfEvent, isCommand } from '../runs/commands.ts';
 import { isOwned } from '../runs/owner.ts';
 import type { Workflow } from './replay/replay.ts';
 import type { Phase } from './stored/phases.ts';
@@ -17,8 +16,6 @@ export type Input =
   | { readonly type: 'command'; readonly command: Command }
   | { readonly type: 'cancelOn'; readonly command: Command }
   | { readonly type: 'parentCommand'; readonly command: Command }
-  /** See compat/workflow/result-requests.ts. */
-  | { readonly type: 'resultRequest'; readonly run: number | undefined }
   /** It is meant for a `waitFor`. */
   | { readonly type: 'event' }
   /** The same, but it begins a run if it finds none. */
@@ -27,10 +24,6 @@ export type Input =
 export function inputOf(delivery: Delivery, { startOn, cancelOn }: Workflow, phase: Phase): Input {
   const { event } = delivery;
   if (event.type === startOn) return { type: 'start' };
-  if (event.type === COMMANDS.result) {
-    const { run }: { readonly run?: number } = propertiesOf(event.data);
-    return { type: 'resultRequest', run };
-  }
   // Before the start, `cancelOn` is an early event.
   const command = commandOfEvent(delivery, phase === 'empty' ? undefined : cancelOn);
   if (command === null) return { type: carriesStart(event, { startOn }) ? 'eventWithStart' : 'event' };

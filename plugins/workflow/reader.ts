@@ -3,7 +3,6 @@
 import type { OpenRun, Standing } from '../../core/events/entries/run-kind.ts';
 import type { CloudEvent, CurrentKey, Delivery, Reading } from '../../core/hooks/index.ts';
 import { type KeyWithHead, versionInOldHold, withHead } from '../compat/workflow/formats.ts';
-import { isRetried, withRetry } from '../compat/workflow/label-retry.ts';
 import { carriedStartOf, carriesStart } from '../runs/carried-start.ts';
 import { type Cancel, commandOfEvent, dueAtMsOf, isLater, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { runIdOf } from '../runs/ids.ts';
@@ -87,9 +86,8 @@ function listed(key: CurrentKey): ReturnType<RunReader['listed']> {
   const stored = withHead(key);
   if (stored === undefined) return undefined;
   const { head, labels } = stored;
-  const life = withRetry(head, labels);
-  const { retry, cancel, skipUndo } = rowOf(life);
-  const isOpen = life.status === 'running';
+  const { retry, cancel, skipUndo } = rowOf(head);
+  const isOpen = head.status === 'running';
   // One that is still failing is offered no retry yet.
   const canRetry = retry === 'rewind' || (isOpen && labels.problem !== undefined);
   return { labels, actions: { canRetry, canCancel: cancel !== null, canSkipUndo: isOpen && skipUndo !== null } };
@@ -167,7 +165,7 @@ function hasOnlyWaits({ steps, undoing }: WorkflowRun, key: CurrentKey): boolean
 /** Like `phaseOf`, but it reads no steps. */
 function standingOf({ labels, taskDueMs, readRecord }: OpenRun): Standing {
   const { state: head } = readRecord();
-  if (!isHead(head) || isRetried(head, labels)) return 'unsure';
+  if (!isHead(head)) return 'unsure';
   if (head.stuck !== undefined) return 'held';
   if (head.dueAtMs !== undefined) return head.dueAtMs;
   if (head.undoing !== undefined && !namesUndo(labels) && taskDueMs !== 0) return 'unsure';
@@ -216,9 +214,9 @@ function knowsAllStarts({ deadStart }: RunHead, { event, starts }: KeyStarts): b
   return event !== undefined && !deadStart && isComplete(starts);
 }
 
-function outcomeIn({ head, labels, entries }: KeyWithHead, wanted: number | undefined): RunOutcome | number {
+function outcomeIn({ head, entries }: KeyWithHead, wanted: number | undefined): RunOutcome | number {
   const run = {
-    head: withRetry(head, labels),
+    head,
     extras: { next: entries.get<NewStart>('next') },
     result: entries.get<Run['result']>('result'),
   };

@@ -2,8 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { StateView } from '../../core/hooks/index.ts';
-import { editOptionsFor, isWholeRun } from '../compat/workflow/formats.ts';
-import { isRetried } from '../compat/workflow/label-retry.ts';
+import { editOptionsFor } from '../compat/workflow/formats.ts';
 import { parseRun } from '../runs/run-schema.ts';
 import { heapBytesOf } from '../runs/values.ts';
 import { cancelOfOrphan } from './steps/child.ts';
@@ -17,12 +16,7 @@ export const RUN_VIEW: StateView = {
   bytesOf: (state) => (isHead(state) ? heapBytesOf(state) : 0),
   onErasedRequest: (data) => cancelOfOrphan(data),
 
-  show(state, key) {
-    if (!isHead(state) && !isWholeRun(state)) return state;
-    const run = isHead(state) ? showRun(state, key) : state;
-    if (!isRetried(state, key.labels)) return run;
-    return { ...run, status: 'running', error: undefined, stack: undefined, endedAtMs: undefined };
-  },
+  show: (state, key) => (isHead(state) ? showRun(state, key) : state),
 
   store(shown, { state, entries }) {
     const run = isHead(state) ? new Run(state, entries.list()) : Run.empty('');

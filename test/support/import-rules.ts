@@ -221,7 +221,6 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
   // The definition of an older copy brings no `RunKind`.
-  core('runtime/compat/pipelines/older-runs.ts', 'core/events/entries/', 'plugins/workflow/index.ts'),
   { ...core('core/events/', ...upTo('client', 'core')), from: 'core/compat/' },
   ...[runtime('events'), PIPELINES, runtime('app'), tool('cli')].map((rule) => ({
     ...rule,

@@ -12,7 +12,6 @@ import type { Job, JobRecord, Loaded, Next, Start } from '../../job/record.ts';
 import { OUTCOME_KEEP_MS, outcomeEntry } from '../../runs/outcomes.ts';
 import type { StepRecord, WorkflowRun } from '../../runs/run-state.ts';
 import type { SchemaOutput } from '../../runs/values.ts';
-import type { Askers } from '../runs/askers.ts';
 import { issueInState } from '../runs/old-records.ts';
 
 /** How many entries one commit removes. A job has a few. The rest of a workflow's go when its key is forgotten. */
@@ -29,7 +28,7 @@ interface OldHead extends Omit<WorkflowRun, 'steps' | 'early'> {
   readonly replacedUpTo?: number;
   readonly deadStart?: string;
   readonly refusedAtMs?: number;
-  readonly asked?: { readonly runs: readonly number[]; readonly waiting: Askers | undefined };
+  readonly asked?: { readonly runs: readonly number[] };
 }
 
 interface OldStart {
@@ -93,7 +92,6 @@ export function convert(head: OldHead, entries: readonly Entry[]): Converted {
     refusal: deadStart === undefined ? undefined : { error: deadStart, atMs: refusedAtMs },
     // The last of them was replaced when the job began.
     kept: unlessEmpty(outcomes.map((run) => [run, (head.startedAtMs ?? 0) + OUTCOME_KEEP_MS] as const)),
-    asked: unlessEmpty(asked?.waiting),
   };
   const removed = Object.keys(byName).filter((name) => !outcomes.some((run) => name === outcomeEntry(run)));
   return { record, oldEntries: Object.fromEntries(removed.slice(0, REMOVED_MAX).map((name) => [name, null])) };

@@ -1,6 +1,6 @@
 /** What the records of earlier releases lack, or have besides. Before data format 12, each stored failure reads as a plain Error. */
 
-import type { HandlerContext, StandardSchema } from '../../../core/hooks/index.ts';
+import type { CloudEvent, StandardSchema } from '../../../core/hooks/index.ts';
 import { propertiesOf } from '../../runs/errors.ts';
 import { type Issue, issueInHead, issueInRun } from '../../runs/run-schema.ts';
 
@@ -31,5 +31,8 @@ export function hasOtherDigest(stored: string | undefined, digest: string | unde
   return stored !== undefined && stored !== digest;
 }
 
-/** Data format 11 stored a job's record as it is. During a rolling deploy, its workers read what the new ones store. */
-export const keepsLongForm = ({ isShared }: HandlerContext) => isShared;
+/** Handles of early releases asked for a result with a request, and repeated a published cancel as one. A topic may still have those. */
+export function isObsoleteRequest({ type, data }: CloudEvent): boolean {
+  if (type === 'threadkeeper.run.cancel') return propertiesOf(data).unless !== undefined;
+  return type === 'threadkeeper.run.result';
+}

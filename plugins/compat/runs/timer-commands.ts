@@ -1,6 +1,6 @@
-/** Earlier releases set the timers `cancel` and `retry` with `setState`, and so does `retryRun` on a runtime that takes no commands. */
+/** Earlier releases sent a cancel or a retry as a timer. One that is still stored becomes today's command. */
 
-import type { LabelSettings, Timer } from '../../../core/hooks/index.ts';
+import type { Timer } from '../../../core/hooks/index.ts';
 import { type Command, cancelText } from '../../runs/commands.ts';
 import { propertiesOf } from '../../runs/errors.ts';
 
@@ -8,12 +8,4 @@ export function commandOfTimer({ name, data }: Pick<Timer, 'name' | 'data'>): Co
   const conditions = propertiesOf(data);
   if (name === 'retry') return { type: 'retry', conditions };
   return name === 'cancel' ? { type: 'cancel', why: cancelText(), conditions } : null;
-}
-
-/**
- * An older retry sets the label `running` together with the timer `retry`, so that nobody sees the old failure before that timer
- * fires.
- */
-export function isLabelledRunning(labels: LabelSettings | undefined): boolean {
-  return labels?.status === 'running';
 }

@@ -49,7 +49,7 @@ export async function checkRuns<Options>(definition: Definition<Options>, reques
     const names = { pipeline: name, topic: topic === pipeline ? name : topic };
     // A read of the stored topics uses none of the calls that a source lacks.
     const absent = new StoredQueue(queueOf(source as RunsRuntime, names, definition), error);
-    const report = await replayAll(workflow, runsWithoutWorker(absent, error), request);
+    const report = await replayAll(workflow, runsWithoutWorker(absent), request);
     if (report.checked + report.unchecked.length > 0) return report;
   }
   return NO_RUNS;

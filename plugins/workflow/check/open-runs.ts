@@ -5,7 +5,6 @@
  */
 
 import type { Entry } from '../../../core/hooks/index.ts';
-import { mayLackSnapshots, needsSnapshots } from '../../compat/workflow/older-workers.ts';
 import type { CheckSource } from '../../runs/check.ts';
 import type { RunQuery } from '../../runs/reader.ts';
 import type { StoredQueue } from '../../runs/stored-runs.ts';
@@ -44,14 +43,9 @@ export class OpenRuns {
   }
 
   async #pageAfter(after: string | undefined): Promise<readonly Listed[]> {
-    const range = { after, limit: PAGE_KEYS };
-    try {
-      const listed = await collect(this.#source.states<Snapshot>(this.#pipeline, { ...range, query: QUERY }));
-      return listed.map(({ key, state }) => [key, state]);
-    } catch (error) {
-      if (!mayLackSnapshots(error)) throw error;
-      return await this.#heads(range);
-    }
+    const range = { after, limit: PAGE_KEYS, query: QUERY };
+    const listed = await collect(this.#source.states<Snapshot>(this.#pipeline, range));
+    return listed.map(({ key, state }) => [key, state]);
   }
 
   async #heads(range: object): Promise<readonly Listed[]> {
@@ -74,12 +68,8 @@ export class OpenRuns {
 }
 
 /** For a pipeline that is new, or whose workers take no calls. The process that we ask then reads the state topic. */
-export async function* runsWithoutWorker(absent: StoredQueue, unknownPipeline: unknown): KeyedSnapshots {
-  try {
-    for await (const { snapshots = [] } of absent.pages('snapshots')) yield* snapshots as [string, Snapshot][];
-  } catch (error) {
-    if (await needsSnapshots(error, (status) => absent.list({ status }))) throw unknownPipeline;
-  }
+export async function* runsWithoutWorker(absent: StoredQueue): KeyedSnapshots {
+  for await (const { snapshots = [] } of absent.pages('snapshots')) yield* snapshots as [string, Snapshot][];
 }
 
 function* inBatches(page: readonly Listed[]): Iterable<readonly Listed[]> {

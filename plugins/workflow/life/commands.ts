@@ -115,7 +115,6 @@ function takesVersion(head: RunHead, version: number): boolean {
 /** Releases all that is held. Only a run without a `version` has a rewind, and so continues after a failure. */
 export function applyRetry(turn: Turn, rewind: Rewind): void {
   const { run } = turn;
-  turn.timers.retry = null;
   if (run.head.stuck || run.held.size > 0) releaseAll(turn);
   if (rewind === 'rewindLater') requestRewind(run.head);
   if (rewind === 'rewind') {

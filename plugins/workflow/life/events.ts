@@ -1,7 +1,6 @@
 /** What a turn does with an event. */
 
 import type { CloudEvent } from '../../../core/hooks/index.ts';
-import { askForResult } from '../../compat/workflow/result-requests.ts';
 import { isOwned } from '../../runs/owner.ts';
 import { showsRefusal } from '../../runs/refused-start.ts';
 import { repliesForReplaced } from '../../runs/replaced-child.ts';
@@ -77,9 +76,6 @@ async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Pr
     }
     case 'parentCommand':
       await obeyParent(turn, input.command, event, call.replyLater());
-      return true;
-    case 'resultRequest':
-      await askForResult(turn, call.replyLater() ?? '', input.run, call.entries);
       return true;
     case 'eventWithStart':
       await startIfNeeded(turn, event, call);

@@ -3,7 +3,6 @@
 import type { RunExpiry } from '../../../core/events/entries/run-kind.ts';
 import type { TimerSetting, ViewedKey } from '../../../core/hooks/index.ts';
 import { isWholeRun } from '../../compat/workflow/formats.ts';
-import { isRetried } from '../../compat/workflow/label-retry.ts';
 import { parentOf } from '../../runs/ids.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import { isHead } from '../stored/head.ts';
@@ -21,11 +20,11 @@ export function expiryOf(keepMs = Infinity): RunExpiry {
   return {
     timer: 'forget',
     keepMs: { done: keepMs, failed: keepMs },
-    dueMsOf({ state, labels }: ViewedKey): number | undefined {
+    dueMsOf({ state }: ViewedKey): number | undefined {
       if (!isHead(state) && !isWholeRun(state)) return undefined;
       const refusedAtMs = isHead(state) ? state.refusedAtMs : undefined;
       if (state.status === 'not-started') return (refusedAtMs ?? Infinity) + keepMs;
-      if (!hasEnded(state) || isRetried(state, labels)) return undefined;
+      if (!hasEnded(state)) return undefined;
       return Math.max(state.endedAtMs ?? Infinity, refusedAtMs ?? 0) + keepMs;
     },
     endedAtMsOf,
@@ -44,12 +43,12 @@ export function childrenNeededBy({ state, entries }: ViewedKey): readonly string
   return [...steps.values()].filter(({ status }) => status === 'pending').flatMap(({ child }) => child?.key ?? []);
 }
 
-function endedAtMsOf({ state, labels, entries }: ViewedKey): number | undefined {
+function endedAtMsOf({ state, entries }: ViewedKey): number | undefined {
   if (!isHead(state) && !isWholeRun(state)) return undefined;
   const refusedAtMs = isHead(state) ? state.refusedAtMs : undefined;
   // The key of a refused start may have early events, which wait for its redrive.
   if (state.status === 'not-started') return entries.list({ limit: 1 }).length === 0 ? refusedAtMs : undefined;
   // If a repair has ended the run, its next turn responds to its callers.
-  if (!hasEnded(state) || isRetried(state, labels) || state.callers.length > 0) return undefined;
+  if (!hasEnded(state) || state.callers.length > 0) return undefined;
   return Math.max(state.endedAtMs ?? 0, refusedAtMs ?? 0);
 }

@@ -153,7 +153,6 @@ export function replace(turn: Turn, start: NewStart): void {
   keepReplaced(turn);
   turn.run.clear(lastNumberBefore(turn, start));
   turn.hasReplaced = true;
-  turn.timers.retry = null;
   begin(turn, start);
 }
 

@@ -8,7 +8,6 @@
 import { nextTick } from 'node:process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../../core/hooks/index.ts';
-import { allowsLongLoop } from '../../compat/runs/old-programs.ts';
 import type { Provided, StepCall, StepRetry } from '../../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../../runs/errors.ts';
 import { dueTurn } from '../../runs/large-copies.ts';
@@ -264,7 +263,7 @@ export class Replay {
     if (++this.#asked <= RUN_MAX.steps || !this.#isRunning || this.run.steps.size >= RUN_MAX.steps) return;
     const fix = 'put await before it, or split the work with call';
     const text = `${labelOf(request)} does not fit, because a run holds at most ${RUN_MAX.steps} steps: ${fix}`;
-    if (allowsLongLoop(this.run.rules)) return void this.services.warn('loop', text);
+    if (!this.run.rules.checksCode) return void this.services.warn('loop', text);
     this.misuse ??= new UnsupportedError(text);
     throw this.misuse;
   }

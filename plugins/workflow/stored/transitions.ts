@@ -8,7 +8,6 @@
  * phases.ts decides which input leads to which transition. The functions here know which fields belong together.
  */
 
-import { askersOf } from '../../compat/runs/askers.ts';
 import { brokenInvariant } from '../../runs/broken-invariant.ts';
 import { type Conditions, withDecision } from '../../runs/commands.ts';
 import { messageOf } from '../../runs/errors.ts';
@@ -111,10 +110,9 @@ export function endRun(head: RunHead, nowMs: number): void {
 /** Makes way for the key's next run. What belongs to the key stays, and so do the events after `earlyReplacedUpTo`. */
 export function clearRun(head: RunHead, earlyReplacedUpTo = head.order): void {
   const { workflow, token, order, kept, deadStart, refusedAtMs } = head;
-  const askers = askersOf(head);
   for (const name of Object.keys(head)) Reflect.deleteProperty(head, name);
   set(head, emptyHead(workflow));
-  set(head, { token, order, ...askers, kept, deadStart, refusedAtMs, replacedUpTo: order });
+  set(head, { token, order, kept, deadStart, refusedAtMs, replacedUpTo: order });
   if (earlyReplacedUpTo < order) set(head, { earlyReplacedUpTo });
 }
 

@@ -22,7 +22,6 @@ import {
   type JobSettings,
   type RunCounts,
   type RunsRuntime,
-  retryRun,
   runsOf,
   type StepContext,
   type WorkflowRun,
@@ -46,7 +45,7 @@ const status: PipelineStatus = {
 };
 
 const runsRuntime: RunsRuntime = {
-  ...{ publish: unused, request: unused, catchUp: unused, stateOf: unused, stateOf$: unused, states: unused },
+  ...{ publish: unused, request: unused, stateOf: unused, states: unused },
   ...{ entries: unused, countStates: unused, pause: unused, resume: unused, stream: unused, streamResponse: unused },
   statusOf: async () => ({ state: 'running' }),
 };
@@ -64,10 +63,9 @@ const runtime: RuntimeOperations = {
 const mail = defineJob({ name: 'mail', run: () => 'sent' });
 runsOf(runsRuntime, mail);
 runsOf(runtime, mail);
-await retryRun({ stateOf: unused, setState: unused }, 'mail', 'ada');
 
 // Code that takes one of these types can also rely on the members that the fakes above had to have.
-export const ends = [await runtime.catchUp('mail'), await runsRuntime.catchUp('mail')];
+export const ends = [await runtime.catchUp('mail')];
 export const waiting: number = (await runtime.statusOf('mail')).work.waiting;
 
 // `map` passes an index where `pause` has its options.

@@ -6,7 +6,7 @@ import { previewOf } from '../../../../core/events/plan/data-preview.ts';
 import { type JobTimes, jobTimesOf } from '../../../../core/events/scheduling/queue-calls.ts';
 import type { RunsBackend } from '../../../../plugins/runs/backend.ts';
 import { backendOf, queueOf } from '../../../../plugins/runs/backend-of.ts';
-import type { Decision, InternalCalls, Names } from '../../../../plugins/runs/queue.ts';
+import type { Decision, Names } from '../../../../plugins/runs/queue.ts';
 import { hasEnded, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { hasPosition, isInTime, type RunFilter } from '../../../../plugins/runs/selected.ts';
 import { wallMs } from '../../../kit/clock.ts';
@@ -24,7 +24,7 @@ export interface ListedRun extends RunRow, Omit<RunPosition, 'phase' | 'error'>,
   readonly started: string;
   /** Null if the key has only early events. */
   readonly phase: RunPhase | null;
-  /** Set for an ended run. A worker that cannot remove runs never sets it. */
+  /** Set for an ended run. */
   readonly canRemove?: true | undefined;
 }
 
@@ -49,13 +49,11 @@ export class OperatorRuns {
     const queue = queueOf(host, { pipeline, topic }, this);
     const narrow = async (keys: readonly string[]) => (await this.read(keys)).map(({ key }) => key);
     // Unlike a handle's changes, an operator's wait neither for the end of a pause nor for the backup.
-    const calls: InternalCalls = {
-      ...queue.calls,
+    this.backend = backendOf(queue, {
       findKeys: async (request) => await peeksOf(pipeline, host).lists.keys(request, signal),
-      decide: (_, decision) => this.#decide(decision),
-      removeRuns: (_, which: RunsToRemove) => removeRuns(pipeline, which, host, { narrow, signal }),
-    };
-    this.backend = backendOf({ ...queue, calls });
+      decide: (decision) => this.#decide(decision),
+      remove: (which: RunsToRemove) => removeRuns(pipeline, which, host, { narrow, signal }),
+    });
   }
 
   /** Leaves out the keys that have no run, or one outside the filter's times. */

@@ -22,7 +22,6 @@ import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/k
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { readKeepTopics } from '../../../compat/pipelines/keep-topic-settings.ts';
-import { completeOlderView } from '../../../compat/pipelines/older-runs.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
@@ -479,7 +478,6 @@ async function checkHandler(
   const source = step === null ? undefined : loader.plugins.get(step.plugin)?.source;
   if (step === null || source === undefined) return null;
   const { name, plugin, recipe } = step;
-  const ofOlderCopy = recipe.view && !recipe.view.runs ? await completeOlderView(recipe.view) : [];
   const limiters = Object.keys(assemble.config.limiters ?? {});
   const { config, warnings } = withDefaults(given, recipe.defaults, {
     limiters,
@@ -580,7 +578,7 @@ async function checkHandler(
     config,
     configured,
     pool,
-    warnings: [...warnings, ...ofOlderCopy],
+    warnings,
     ...facts,
     view,
     keepHandledMs,

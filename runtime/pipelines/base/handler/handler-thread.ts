@@ -20,7 +20,6 @@ import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { plainFields } from '../../../../core/kit/log-fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { completeOlderView } from '../../../compat/pipelines/older-runs.ts';
 import type { EnterContexts } from '../../../events/shared/attempt.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { logFailure, logPluginErrors } from '../../../events/shared/pipeline-log.ts';
@@ -199,7 +198,6 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   loader.hooks.seal();
   const recipe = loader.hooks.handler.recipeOf(name);
   if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
-  if (recipe.view && !recipe.view.runs) await completeOlderView(recipe.view);
   const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
   const own = { ...context, pipelineNames, isShared, round, configured, get, cache: threadBudget.cacheAccount() };
   const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));

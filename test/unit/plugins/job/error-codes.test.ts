@@ -34,30 +34,31 @@ t('a code crosses a link, and is not stored with the job that fails with its err
   assert.not(shown.includes('UNKNOWN_TOPIC'));
 });
 
-t('a start is published again only for an unknown topic, also if an older process sends no code', async () => {
-  async function publishesAfter(error: unknown, more: object): Promise<number> {
+t('a start is published again only for an unknown topic', async () => {
+  async function publishesAfter(error: unknown): Promise<number> {
     let count = 0;
-    const publish = async () => {
+    topology.publish = async () => {
       count += 1;
       throw error;
     };
-    await assert.rejects(runsOf(unchecked<RunsRuntime>({ publish, ...more }), mail).start(1), /topic|large/);
+    await assert.rejects(runsOf(topology, mail).start(1), /topic|large/);
     return count;
   }
-  const errors = [refusal, new RangeError('there is no topic mail: create it'), new RangeError('it is too large')];
-  assert.equal(await Promise.all(errors.map((error) => publishesAfter(error, { peek() {} }))), [2, 2, 1]);
-  assert.is(await publishesAfter(new RangeError('rpc: unknown topic'), {}), 2, 'a hand-written runtime');
+  assert.equal([await publishesAfter(refusal), await publishesAfter(new RangeError('it is too large'))], [2, 1]);
 });
 
-t('retryRun sets a timer if the runtime lacks the command, or its worker refuses that as unknown', async () => {
+t('runsOf and retryRun refuse a hand-written runtime, and name the test kit', async () => {
+  const fake = unchecked<RunsRuntime>({ publish() {}, stateOf() {}, setState() {} });
+  assert.throws(() => runsOf(fake, mail), /runsOf needs an app.*testTopology/);
+  await assert.rejects(retryRun(fake, 'mail', 'k'), /retryRun needs an app.*testTopology/);
+});
+
+t('a stored retry timer of an earlier release retries its job once', async () => {
   await runsOf(topology, mail).start(1, { key: 'k' });
-  const basic = { stateOf: topology.stateOf.bind(topology), setState: topology.setState.bind(topology) };
-  const commandRun = () => Promise.reject(new Error('refused', { cause: { code: 'UNKNOWN_REQUEST' } }));
-  for (const runtime of [basic, { ...basic, commandRun }]) {
-    await retryRun(runtime, 'mail', 'k');
-    await topology.advance(1);
-  }
-  assert.is(attempts, 3);
+  const labels = { workflow: 'mail', status: 'running' };
+  await topology.setState('mail', 'k', { timers: { retry: { afterMs: 0 } }, labels });
+  await topology.advance(60_000);
+  assert.equal([attempts, await topology.countStates('mail', { by: 'status' })], [2, { failed: 1 }]);
 });
 
 t.run();

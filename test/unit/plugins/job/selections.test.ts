@@ -139,19 +139,6 @@ t('a parent learns of a cancelled selection as of a cancelled key, and its own c
   assert.equal([b, c, (await jobs.counts()).cancelled], [a, 'cancelled', 3]);
 });
 
-t('a runtime without decisions gets a request for each run, which spares a later start', async () => {
-  const jobs = await open();
-  await jobs.pause();
-  await fill(jobs, 'a/');
-  const catchUp = topology.catchUp.bind(topology);
-  const startLater = async (pipeline: string) => {
-    topology.catchUp = catchUp;
-    return await catchUp(pipeline).finally(() => jobs.start('later', { key: 'z' }));
-  };
-  Object.assign(topology, { commandRuns: undefined, catchUp: startLater });
-  assert.equal([await jobs.cancel({}), (await jobs.get('z'))?.phase], [MANY, 'waiting']);
-});
-
 t('a retry of all runs each failed job once, although it fails again during the sweep', async () => {
   const run = () => Promise.reject(new Error(`down ${calls.push(1)}`));
   const jobs = await open(defineJob({ name: 'slow', retry: { attempts: 1 }, run }));

@@ -282,27 +282,14 @@ t('if a workflow becomes a job, its open runs fail and say why, and a retry runs
   assert.is(await runsOf(topology, job).result('k'), 'a');
 });
 
-t("the requests of an earlier release's handle get their replies", async () => {
-  await open({}, async (data, context) => `${await work(data, context)}`.repeat(500_000));
+t("a stored request of an earlier release's handle changes nothing", async () => {
+  await open({});
+  await start('aaa', 0);
   const send = (command: string, data: object) =>
     topology.request('job', { type: `threadkeeper.run.${command}`, partitionkey: 'k', data }, { timeoutMs: DAY });
-  const ask = async (run?: number) =>
-    (await send('result', { run })) as { status: string; run: number; entry?: string };
-  const resultIn = async ({ entry: prefix }: { entry?: string }) =>
-    (await collect(topology.entries<{ value: string }>('job', 'k', { prefix })))[0]?.value.value.slice(-3);
-  assert.equal([(await ask()).status, await collect(topology.states('job'))], ['missing', []]);
-  await start('aaa', 0);
-  const first = await ask();
-  await topology.advance(MINUTE);
-  await start('bbb', 0);
-  const second = await ask();
-  assert.equal([first.status, second.status], ['open', 'open']);
-  assert.is(await resultIn(await ask(first.run)), 'aaa');
-  assert.is(await resultIn(await ask(first.run)), 'aaa');
-  assert.is(await resultIn(await ask(second.run)), 'bbb');
-  await start('ccc', 0);
-  const [third, ...acted] = await Promise.all([ask((await ask()).run), send('retry', {}), send('cancel', {})]);
-  assert.equal([third.status, acted], ['cancelled', [false, true]]);
+  await Promise.all([send('result', { run: 0 }), send('cancel', { unless: { pipeline: 'job' } })]);
+  await topology.advance(DAY);
+  assert.equal([await topology.countStates('job', { by: 'status' }), topology.deadLetters()], [{ done: 1 }, []]);
 });
 
 t.run();

@@ -175,13 +175,13 @@ t('the report stays small for many runs and many reasons', async () => {
   assert.equal([many.length, many.at(-1)?.reason, many.at(-1)?.count], [101, 'other reasons', 150]);
 });
 
-/** A hand-written runtime, without a configuration. @param interfere  is called between the reads of a head and of its entries */
+/** A client without a configuration. @param interfere  is called between the reads of a head and of its entries */
 function clientWith(interfere: () => unknown): RunsRuntime {
   async function* entries(pipeline: string, key: string) {
     await interfere();
     yield* topology.entries(pipeline, key);
   }
-  return unchecked({ states: topology.states.bind(topology), entries });
+  return unchecked({ peek: topology.peek.bind(topology), states: topology.states.bind(topology), entries });
 }
 
 t('a large run that changes during its read is read again, and is unchecked if it never rests', async () => {

@@ -1,7 +1,7 @@
 /** How long `get` waits for a sent event, on a virtual clock. A topology's own `get` never waits, so these tests call the parts. */
 
 import { backendOf, queueOf } from '../../../../plugins/runs/backend-of.ts';
-import type { InternalCalls } from '../../../../plugins/runs/queue.ts';
+import type { QueueRuntime } from '../../../../plugins/runs/queue.ts';
 import type { RunBeforeEvents } from '../../../../plugins/runs/reader.ts';
 import { defineWorkflow, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
@@ -37,9 +37,10 @@ async function waitedMsOf(
   return topology.clock.now() - sinceMs;
 }
 
-function freshRun(key: string, calls: Partial<InternalCalls> = {}) {
+function freshRun(key: string, calls: Partial<QueueRuntime> = {}) {
   const queue = queueOf(topology, { pipeline: 'board', topic: 'board' });
-  return backendOf({ ...queue, calls: { ...queue.calls, hasVirtualClock: () => false, ...calls } }).get(key);
+  const own = { peek: topology.peek.bind(topology), peekUntil: topology.peekUntil.bind(topology) };
+  return backendOf({ ...queue, runtime: unchecked({ ...own, ...calls }) }).get(key);
 }
 
 async function runBeforeEvents(key: string): Promise<RunBeforeEvents> {

@@ -53,7 +53,8 @@ for (const pipeline of ['order', 'eu', 'europe'])
       ],
     });
     // As in a web process that reaches no worker.
-    const away = { publish: topology.publish.bind(topology), request: () => Promise.reject(new Error('away')) };
+    const refuse = () => Promise.reject(new Error('away'));
+    const away = { publish: topology.publish.bind(topology), peek: refuse, peekUntil: refuse };
     for (const [key, runtime] of Object.entries({ near: topology, away: away as unknown as TestTopology })) {
       const runs = runsOf(runtime, order, { pipeline });
       await runs.start(1, { key });

@@ -14,7 +14,6 @@ import {
   type RunChange,
   type RunPlugin,
   type Runs,
-  type RunsRuntime,
   runsOf,
 } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
@@ -190,21 +189,6 @@ for (const [kind, definition] of Object.entries({ job, workflow: flow })) {
     const { key } = await runs.start(1, { key: 'cut \ud83d' });
     assert.equal([await runs.result(key), (await runs.get(key))?.phase], [1, 'done']);
   });
-
-  for (const what of ['lacks peek', 'leads to an older worker'])
-    t(`the handle of a ${kind} works with a runtime that ${what}`, async () => {
-      await open(definition);
-      const unknown = () => Promise.reject(new Error('refused', { cause: { code: 'UNKNOWN_REQUEST' } }));
-      const peeks = what === 'lacks peek' ? undefined : unknown;
-      const get = (target: TestTopology, name: keyof TestTopology) =>
-        name.startsWith('peek') ? peeks : unchecked<() => void>(target[name]).bind(target);
-      const runs = runsOf(unchecked<RunsRuntime>(new Proxy(topology, { get })), definition);
-      await runs.start('one', k);
-      assert.equal([(await runs.get('k'))?.status, await runs.result('k')], ['running', 'one']);
-      await runs.start('two', k);
-      await runs.cancel('k');
-      assert.match(await failure(runs.result('k')), /is cancelled/);
-    });
 }
 
 for (const [kind, definition] of Object.entries({ job, workflow: flow }))

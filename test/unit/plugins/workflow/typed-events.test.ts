@@ -89,25 +89,11 @@ t('a wait for an unknown type warns, and takes a published event', async () => {
   assert.is(await runsOf(topology, loan).result('ada'), 5);
 });
 
-t('a workflow whose events are not schemas by type warns, and takes any event', async () => {
-  const handlers = [null, ['paid'], text, {}, new Map(), { paid: String }].map((given, at) =>
-    defineWorkflow({
-      name: `stray${at}`,
-      version: 1,
-      events: unchecked<EventSchemas>(given),
-      run: async (_event, { waitFor }) => (await waitFor('paid')).data,
-    }),
-  );
-  await topology.close();
-  topology = await testTopology({ handlers });
-  for (const handler of handlers) {
-    const extended = { ...handler, events: ["the program's own"] };
-    const runs = runsOf(topology, extended);
-    await runs.send('ada', 'paid', 5, { start: { data: null } });
-    assert.is(await runs.result('ada'), 5);
-    assert.match(topology.lines.join(), `workflow ${handler.name} ignores its option events`);
-  }
-  assert.match(topology.lines.join(), 'it needs a Standard Schema for events.paid');
+t('a workflow whose events are not schemas by type is refused', () => {
+  const define = (given: unknown) => () =>
+    defineWorkflow({ name: 'stray', events: unchecked<EventSchemas>(given), run: async () => {} });
+  for (const given of [null, ['paid'], text, {}, new Map()]) assert.throws(define(given), /needs an object for events/);
+  assert.throws(define({ paid: String }), /needs a Standard Schema for events.paid/);
 });
 
 t.run();
