@@ -174,7 +174,7 @@ export function znodePath(): Field<string> {
   });
 }
 
-/** An encoding name from the Encoding Standard, for text that is neither UTF-8 nor UTF-16. */
+/** An encoding name from the Encoding Standard, for text that has no byte order mark and is not UTF-8. */
 export function textEncoding(): Field<string> {
   return checked(text(), (name) => (isEncoding(name) ? null : 'a text encoding such as windows-1252'));
 }

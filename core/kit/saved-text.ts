@@ -1,67 +1,56 @@
 /**
- * Decodes text files in UTF-8 or UTF-16, with or without a byte order mark.
- *
- * Takes bytes and returns text without the mark. No other encoding is guessed, because code pages all look alike: a
- * setting must name it, or the text is rejected.
+ * Turns bytes into text, by the rule of the Encoding Standard: a byte order mark decides, then the encoding that the caller names, and
+ * else it is UTF-8. Nothing is guessed from the content.
  */
 
+import { getBOMEncoding, legacyHookDecode, TextDecoder } from './encoding-standard.ts';
 import { withCode } from './errors.ts';
 
+/** The encodings that a byte order mark can name. */
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
-/** Windows-1252 between 0x80 and 0x9f. Some versions of Node.js take it for ISO-8859-1, which has no letters there. */
-const WINDOWS_1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
-
 /**
- * Detects UTF-8 or UTF-16. Without a byte order mark, a zero byte in the first character means UTF-16.
- * @param start  the first two bytes of the text, or fewer if it is shorter
+ * Returns the encoding that the byte order mark names, or else UTF-8.
+ * @param start  the first three bytes of the text, or fewer if it is shorter
  */
-export function encodingOf([first, second]: Uint8Array): TextEncoding {
-  if (first === 0xff && (second ?? 0xfe) === 0xfe) return 'utf-16le';
-  if (first === 0xfe && (second ?? 0xff) === 0xff) return 'utf-16be';
-  if (first === undefined || second === undefined || (first === 0) === (second === 0)) return 'utf-8';
-  return second === 0 ? 'utf-16le' : 'utf-16be';
+export function encodingOf(start: Uint8Array): TextEncoding {
+  return getBOMEncoding(start) ?? 'utf-8';
 }
 
 /**
- * Returns the encoding of streamed text: the one that its first bytes indicate, or else `named`.
+ * Returns the encoding that the byte order mark names, or else `named`, or else UTF-8.
  * @param start  the first three bytes of the text, or fewer if it is shorter
  * @returns the lowercase name from the Encoding Standard
  */
 export function encodingFrom(start: Uint8Array, named: string | undefined): string {
-  const found = encodingOf(start);
-  return found !== 'utf-8' || named === undefined || isMarked(start) ? found : new TextDecoder(named).encoding;
+  return getBOMEncoding(start) ?? new TextDecoder(named).encoding;
 }
 
 /**
- * Decodes bytes as text.
- * @param encoding  the Encoding Standard name to use if the text is neither UTF-8 nor UTF-16. A byte order mark
- * overrides it.
- * @throws TypeError for invalid bytes, with the line number
+ * Decodes bytes as text, without the byte order mark.
+ * @param encoding  a name from the Encoding Standard, for text without a byte order mark. Default UTF-8.
+ * @throws TypeError for invalid bytes and for zeros, with the line number
  */
 export function decodeText(bytes: Uint8Array, encoding?: string): string {
-  const decode = decoderOf(isMarked(bytes) || encoding === undefined ? encodingOf(bytes) : encoding);
-  const text = decode(bytes);
+  const name = encodingFrom(bytes, encoding);
+  const text = textOrNull(bytes, name);
+  if (text === null || text.includes('\0')) throw notText(bytes, name);
   // Files saved on Windows have a byte order mark, which ends up in the middle of concatenated files.
-  if (text !== null) return text.includes('\ufeff') ? text.replace(/^\ufeff/gm, '') : text;
-  const found = `found another encoding in line ${lineOfFault(bytes, decode)}`;
-  if (encoding !== undefined) throw withCode('NOT_TEXT', new TypeError(`expected text in ${encoding}, ${found}`));
-  const sign = bytes.includes(0) ? 'there are zeros, as in UTF-16' : 'Windows-1252, perhaps';
-  const message = `expected text in UTF-8, or in UTF-16, ${found} (${sign}): save it as UTF-8`;
-  throw withCode('NOT_TEXT', new TypeError(message));
+  return text.includes('\ufeff') ? text.replace(/^\ufeff/gm, '') : text;
 }
 
-/** Reads whole pieces of text: null for one that is in another encoding, or holds a zero, as UTF-16 does. */
-function decoderOf(encoding: string): (bytes: Uint8Array) => string | null {
-  const decode = openDecoder(encoding, { fatal: true });
-  return (bytes) => {
-    try {
-      const text = decode(bytes);
-      return text.includes('\0') ? null : text;
-    } catch {
-      return null;
-    }
-  };
+/** For text of which only the ASCII matters. Invalid bytes become U+FFFD. */
+export function decodeLossy(bytes: Uint8Array): string {
+  return legacyHookDecode(bytes);
+}
+
+/** Null if the bytes are not valid in this encoding. */
+export function textOrNull(bytes: Uint8Array, encoding: string): string | null {
+  try {
+    return openDecoder(encoding, { fatal: true })(bytes);
+  } catch {
+    return null;
+  }
 }
 
 /**
@@ -73,21 +62,14 @@ export function openDecoder(
   options: { readonly fatal?: boolean } = {},
 ): (bytes: Uint8Array, how?: { readonly stream: boolean }) => string {
   const decoder = new TextDecoder(encoding, options);
-  if (decoder.encoding !== 'windows-1252') return (bytes, how) => decoder.decode(bytes, how);
-  return (bytes, how) =>
-    decoder.decode(bytes, how).replace(/[\x80-\x9f]/g, (char) => WINDOWS_1252[char.charCodeAt(0) - 0x80] ?? char);
+  return (bytes, how) => decoder.decode(bytes, how);
 }
 
 /** Keeps a byte order mark; null if the bytes are not valid UTF-8. */
 export function utf8In(bytes: Buffer): string | null {
   const text = bytes.toString();
   // The replacement character may be there for invalid bytes, or be part of the text.
-  if (!text.includes('\ufffd')) return text;
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return null;
-  }
+  return !text.includes('\ufffd') || bytes.equals(Buffer.from(text)) ? text : null;
 }
 
 /** Whether there is a text encoding of this name. */
@@ -99,17 +81,11 @@ export function isEncoding(name: string): boolean {
   }
 }
 
-function isMarked([first, second, third]: Uint8Array): boolean {
-  const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
-  return isUtf16 || (first === 0xef && second === 0xbb && third === 0xbf);
-}
-
-/** The line number, starting at 1. */
-function lineOfFault(bytes: Uint8Array, decode: (bytes: Uint8Array) => string | null): number {
-  let line = 1;
-  for (let from = 0, end = bytes.indexOf(0x0a); end !== -1; from = end + 1, end = bytes.indexOf(0x0a, from)) {
-    if (decode(bytes.subarray(from, end)) === null) break;
-    line += 1;
-  }
-  return line;
+function notText(bytes: Uint8Array, encoding: string): TypeError {
+  const text = legacyHookDecode(bytes, encoding);
+  const at = text.search(/[\0\ufffd]/);
+  const line = text.slice(0, at).split('\n').length;
+  const found = text.includes('\0') ? 'zeros, as in UTF-16 without a byte order mark,' : 'another encoding';
+  const message = `expected text in ${encoding.toUpperCase()}, found ${found} in line ${line}: save it as UTF-8`;
+  return withCode('NOT_TEXT', new TypeError(message));
 }

@@ -120,7 +120,7 @@ typed('lines in a code page are read when it is named, and refused otherwise', a
     linesOf<Placed['event']>(stdout).map(({ data }) => data),
     ['Wien'],
   );
-  assert.match(stderr, /stdin, the line at byte 0: expected text in UTF-8, .* found another encoding .*: set encoding/);
+  assert.match(stderr, /stdin, the line at byte 0: expected text in UTF-8, found another encoding: set encoding/);
 });
 
 typed('propagate says partition, offset and owner: by the ring, by modulo, or nobody', async () => {

@@ -79,7 +79,7 @@ api('says what is wrong with a request', async () => {
 api('reads parameters in UTF-8 or UTF-16, and refuses other encodings', async () => {
   const client = runtime.client();
   const json = JSON.stringify({ path: '/greeting', data: 'Grüße', version: -1 });
-  for (const body of [`\ufeff${json}`, Buffer.from(json, 'utf16le')]) {
+  for (const body of [`\ufeff${json}`, Buffer.from(`\ufeff${json}`, 'utf16le')]) {
     assert.is((await post('znodes.write', body)).status, 200);
     assert.is((await client.getData('/greeting')).data?.toString(), 'Grüße');
   }

@@ -181,6 +181,7 @@ const OF_STREAMS = [
 ];
 
 export const IMPORT_RULES: readonly ImportRule[] = [
+  { ...core('core/kit/encoding-standard.ts'), packages: ['@exodus/bytes'] },
   core('core/kit/'),
   core('core/ensemble/*', 'core/ensemble/'),
   core('runtime/events/*', 'runtime/events/', 'core/events/'),

@@ -12,7 +12,7 @@
 import { stringifyData } from '../../kit/deep-data.ts';
 import { parseJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
-import { encodingOf, utf8In } from '../../kit/saved-text.ts';
+import { encodingFrom, textOrNull, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, parseEvent, withoutNulls } from './envelope.ts';
 import { ENTRY_HEADER, isShortEntry, shortEntry } from './short-entry.ts';
 import { dataTextOf, withoutText } from './text-data.ts';
@@ -217,7 +217,7 @@ export function looksBinary(text: string): boolean {
   return /[\0-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f\x7f]/.test(text);
 }
 
-const UTF_16 = /;\s*charset\s*=\s*"?utf-?16(le|be)?/i;
+const UTF_16 = /;\s*charset\s*=\s*"?utf-?16(le|be|)/i;
 
 /** We write UTF-8 whatever the content type says. Text then has its kind named, and JSON has no zeros, as it has in UTF-16. */
 function textOfKind(value: Buffer, kind: string, contentType: string | undefined): string | null {
@@ -228,23 +228,12 @@ function textOfKind(value: Buffer, kind: string, contentType: string | undefined
 
 /** The value as text, without a byte order mark; null if it is binary. UTF-16 is never guessed: small binary numbers look like it. */
 function textIn(value: Buffer, contentType?: string): string | null {
-  const encoding = utf16Of(value, contentType);
-  if (encoding === null) return utf8In(value)?.replace(/^\ufeff/, '') ?? null;
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(value);
-  } catch {
-    return null;
-  }
-}
-
-function utf16Of(value: Buffer, contentType: string | undefined): string | null {
-  const bom = value.length > 2 ? value.readUInt16BE(0) : 0;
-  if (bom === 0xfffe || bom === 0xfeff) return encodingOf(value);
-  const named = contentType === undefined ? null : UTF_16.exec(contentType);
-  if (named === null) return null;
-  if (named[1] !== undefined) return `utf-16${named[1]}`;
-  // Without a mark it is big-endian (RFC 2781), but .NET writes little-endian under this name.
-  return encodingOf(value) === 'utf-16le' ? 'utf-16le' : 'utf-16be';
+  const order = contentType === undefined ? undefined : UTF_16.exec(contentType)?.[1];
+  const text = order === undefined ? utf8In(value) : null;
+  if (text !== null) return text.replace(/^\ufeff/, '');
+  // Two bytes that look like a mark are a number.
+  if (order === undefined && value.length <= 2) return null;
+  return textOrNull(value, encodingFrom(value, order === undefined ? undefined : `utf-16${order}`));
 }
 
 /** Data without a content type is JSON, as in the JSON format of CloudEvents. */

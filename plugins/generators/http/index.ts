@@ -6,7 +6,7 @@
  *     curl -d '{"celsius":21.5}' -H 'content-type: application/json' http://127.0.0.1:8080/readings
  *
  * [Events over HTTP](webhooks.md#events-over-http) is the guide. A CloudEvent sent as `application/json` becomes the data of a new event. JSON is decoded with
- * the charset in its content type, or else as UTF-8 or UTF-16. Bodies may be gzipped. The CloudEvents validation handshake (OPTIONS) is
+ * the charset in its content type, or else as UTF-8. A byte order mark overrides both. Bodies may be gzipped. The CloudEvents validation handshake (OPTIONS) is
  * supported. The `traceparent` and `tracestate` headers are copied to events that lack them.
  *
  * | status | meaning |

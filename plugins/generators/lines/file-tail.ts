@@ -6,8 +6,8 @@
  * It follows logs that are rotated by renaming, `copytruncate` or compression, and emits each line once, even across restarts. It ignores
  * compressed files. If it cannot open a file or directory, it waits, and `status` and `/readyz` report that.
  *
- * Only a line feed ends a line, because progress bars write lone carriage returns. A line in the wrong encoding becomes a dead letter
- * with its raw bytes. These cases have limits:
+ * Only a line feed ends a line, because progress bars write lone carriage returns. A line that is too long or in the wrong
+ * encoding becomes a dead letter with its raw bytes. These cases have limits:
  *
  * | situation | result |
  * |---|---|

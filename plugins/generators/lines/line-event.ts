@@ -28,9 +28,9 @@ export const LINE_FIELDS = {
   type: text('line'),
   /** Part of the event to use as its key, such as `data.user`. */
   key: optional(text()),
-  /** The encoding, if it is neither UTF-8 nor UTF-16, such as `windows-1252`. */
+  /** The encoding of text without a byte order mark, such as `windows-1252` or `utf-16le`. Default UTF-8. */
   encoding: optional(textEncoding()),
-  /** Maximum line length. Longer lines are skipped and logged. */
+  /** Maximum line length. A longer line becomes a dead letter, with its position and its first 1,024 bytes. */
   lineBytesMax: number({ min: 1, max: 64 * 1024 * 1024, whole: true, otherwise: 1024 * 1024 }),
 };
 
@@ -60,14 +60,17 @@ export function lineReader(options: LineOptions, log: PluginLog): ReadLines {
 }
 
 /** The dead letter holds the original bytes, in CloudEvents' form. */
-function undecoded({ bytes, start }: UndecodedLine, { encoding }: LineOptions, source: string): UndecodedEvent {
-  const sign = bytes.includes(0) ? 'there are zeros, as in UTF-16' : 'Windows-1252, perhaps';
-  const fault =
-    encoding === null
-      ? `expected text in UTF-8, or in UTF-16, found another encoding (${sign}): set encoding`
-      : `expected text in ${encoding}, found another encoding: correct the option encoding`;
-  const reason = `${source}, the line at byte ${start}: ${fault}`;
-  return new UndecodedEvent({ data_base64: bytes.toString('base64') }, reason);
+function undecoded(line: UndecodedLine, options: LineOptions, source: string): UndecodedEvent {
+  const reason = `${source}, the line at byte ${line.start}: ${faultOf(line, options)}`;
+  return new UndecodedEvent({ data_base64: line.bytes.toString('base64') }, reason);
+}
+
+function faultOf({ bytes, excessiveBytes }: UndecodedLine, { encoding, lineBytesMax }: LineOptions): string {
+  if (excessiveBytes !== undefined)
+    return `it has ${excessiveBytes} bytes, and only its beginning is kept: raise lineBytesMax from ${lineBytesMax}`;
+  if (encoding !== null) return `expected text in ${encoding}, found another encoding: correct the option encoding`;
+  const found = bytes.includes(0) ? 'zeros, as in UTF-16 without a byte order mark' : 'another encoding';
+  return `expected text in UTF-8, found ${found}: set encoding`;
 }
 
 /** Null for an empty line. */

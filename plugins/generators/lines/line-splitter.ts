@@ -3,12 +3,14 @@
  *
  * A line ends with a line feed. A carriage return before it is removed, and so is a byte-order mark at the beginning. A
  * line stays bytes if it is not text in the stream's encoding, or if it holds a zero, as UTF-16 does. Zeros before a
- * line are removed: a program that keeps writing at its old position in an emptied file leaves such a hole. Bound: a
- * line longer than `lineBytesMax` is skipped and counted; its bytes are not kept.
+ * line are removed: a program that keeps writing at its old position in an emptied file leaves such a hole. Bound: of a
+ * line longer than `lineBytesMax`, only the beginning is kept.
  */
 
 import { openDecoder } from 'threadkeeper/plugin';
 
+/** How much is kept of a line that is too long: enough to recognise it, and little enough for any topic. */
+const EXCERPT_BYTES = 1024;
 const LINE_FEED = Buffer.of(0x0a);
 const LINE_FEED_16: Readonly<Record<string, Buffer>> = {
   'utf-16le': Buffer.of(0x0a, 0),
@@ -24,9 +26,11 @@ interface TextLine {
   readonly text: string;
 }
 
-/** A line in another encoding. */
+/** A line in another encoding, or the beginning of one that is too long. */
 export interface UndecodedLine {
   readonly bytes: Buffer;
+  /** The length of the whole line, if it is too long. */
+  readonly excessiveBytes?: number;
   /** Position in the stream where it begins. */
   readonly start: number;
 }
@@ -39,6 +43,11 @@ interface LineSplitterOptions {
   readonly encoding?: string;
 }
 
+/** Whether these first bytes of a stream are enough to tell its encoding. Every byte order mark begins with 0xef or above. */
+export function showsEncoding(start: Uint8Array): boolean {
+  return start.length >= 3 || (start[0] ?? 0xff) < 0xef;
+}
+
 export class LineSplitter {
   readonly #lineBytesMax: number;
   readonly #newline: Buffer;
@@ -46,11 +55,9 @@ export class LineSplitter {
   /** The beginning of a line whose end has not arrived. */
   #rest: Buffer[] = [];
   #restBytes = 0;
-  #isTooLong = false;
   #position: number;
   /** Where that line begins. */
   #start: number;
-  #leftOut = 0;
 
   constructor({ lineBytesMax, position = 0, encoding = 'utf-8' }: LineSplitterOptions) {
     this.#lineBytesMax = lineBytesMax;
@@ -70,11 +77,6 @@ export class LineSplitter {
     return this.#restBytes > 0;
   }
 
-  /** How many lines were skipped because they are too long. */
-  get leftOut(): number {
-    return this.#leftOut;
-  }
-
   /** @param chunk  kept until its last line is complete */
   push(chunk: Buffer): Line[] {
     const lines: Line[] = [];
@@ -84,8 +86,7 @@ export class LineSplitter {
       this.#keep(chunk.subarray(from, at));
       this.#position += next - from;
       from = next;
-      const line = this.#finish();
-      if (line !== null) lines.push(line);
+      lines.push(this.#finish());
     }
     this.#keep(chunk.subarray(from));
     this.#position += chunk.length - from;
@@ -94,8 +95,7 @@ export class LineSplitter {
 
   /** What follows the last line feed at the end of a stream; null if there is nothing. */
   end(): Line | null {
-    if (this.#restBytes === 0 && !this.#isTooLong) return null;
-    return this.#finish();
+    return this.hasUnfinishedLine ? this.#finish() : null;
   }
 
   /** Half of one unit and half of the next may look like a line feed. */
@@ -107,25 +107,21 @@ export class LineSplitter {
 
   #keep(bytes: Buffer): void {
     const part = this.#restBytes === 0 && this.#newline.length === 1 ? withoutHole(bytes) : bytes;
-    if (part.length === 0 || this.#isTooLong) return;
+    if (part.length === 0) return;
+    if (this.#restBytes <= this.#lineBytesMax) this.#rest.push(part);
     this.#restBytes += part.length;
-    this.#isTooLong = this.#restBytes > this.#lineBytesMax;
-    if (this.#isTooLong) this.#rest = [];
-    else this.#rest.push(part);
   }
 
-  #finish(): Line | null {
-    const isTooLong = this.#isTooLong;
-    const [start, end] = [this.#start, this.#position];
-    const whole = this.#rest.length === 1 ? this.#rest[0] : Buffer.concat(this.#rest);
+  #finish(): Line {
+    const [start, end, parts, size] = [this.#start, this.#position, this.#rest, this.#restBytes];
     this.#rest = [];
     this.#restBytes = 0;
-    this.#isTooLong = false;
     this.#start = end;
-    if (isTooLong || whole === undefined) {
-      this.#leftOut += 1;
-      return null;
+    if (size > this.#lineBytesMax) {
+      const bytes = Buffer.concat(parts, Math.min(EXCERPT_BYTES, this.#lineBytesMax));
+      return { bytes, excessiveBytes: size, start, end };
     }
+    const whole = (parts.length === 1 ? parts[0] : undefined) ?? Buffer.concat(parts);
     const text = this.#textOf(whole);
     // A copy, so that a line that is kept does not hold its chunk.
     return text === null ? { bytes: Buffer.from(whole), start, end } : { text, end };

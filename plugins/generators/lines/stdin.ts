@@ -12,9 +12,9 @@
  */
 
 import type { Readable } from 'node:stream';
-import { defineGenerator, encodingFrom, fields, type PluginLog } from 'threadkeeper/plugin';
+import { defineGenerator, encodingFrom, fields } from 'threadkeeper/plugin';
 import { LINE_FIELDS, type LineOptions, lineReader } from './line-event.ts';
-import { type Line, LineSplitter } from './line-splitter.ts';
+import { type Line, LineSplitter, showsEncoding } from './line-splitter.ts';
 
 /** A worker thread's `process.stdin` is empty. On an app's own thread, the runtime offers the real one under this key. */
 const WHOLE_PROCESS = Symbol.for('threadkeeper.wholeProcess');
@@ -29,7 +29,7 @@ export default defineGenerator({
     const readLines = lineReader(options, log);
     signal.addEventListener('abort', stop, { once: true });
     try {
-      for await (const lines of linesOf(stdin, options, log)) yield readLines(lines, 'stdin');
+      for await (const lines of linesOf(stdin, options)) yield readLines(lines, 'stdin');
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
@@ -41,17 +41,10 @@ export default defineGenerator({
 export async function* linesOf(
   chunks: AsyncIterable<Buffer>,
   { lineBytesMax, encoding }: LineOptions,
-  log: PluginLog,
 ): AsyncGenerator<readonly Line[]> {
   let splitter: LineSplitter | null = null;
   let rest: Buffer = Buffer.alloc(0);
   const begin = () => new LineSplitter({ lineBytesMax, encoding: encodingFrom(rest, encoding ?? undefined) });
-  let reported = 0;
-  // At once, because the input may never end.
-  const reportSkipped = ({ leftOut }: LineSplitter): void => {
-    if (leftOut > reported) log.warn(`stdin: skipped ${leftOut - reported} lines longer than ${lineBytesMax} bytes`);
-    reported = leftOut;
-  };
   for await (const chunk of chunks) {
     rest = Buffer.concat([rest, chunk]);
     if (splitter === null && !showsEncoding(rest)) continue;
@@ -59,17 +52,8 @@ export async function* linesOf(
     const whole = rest.length - (rest.length % splitter.unitBytes);
     const lines = splitter.push(rest.subarray(0, whole));
     rest = rest.subarray(whole);
-    reportSkipped(splitter);
     yield lines;
   }
   splitter ??= begin();
-  const last = [...splitter.push(rest), splitter.end()];
-  reportSkipped(splitter);
-  yield last.filter((line) => line !== null);
-}
-
-/** Decide as early as possible: a user who types one character and Enter has sent two bytes and expects a response. */
-function showsEncoding([first, second, third]: Uint8Array): boolean {
-  const mayBeMarked = first === 0xef && second === 0xbb;
-  return mayBeMarked ? third !== undefined : second !== undefined;
+  yield [...splitter.push(rest), splitter.end()].filter((line) => line !== null);
 }

@@ -2,14 +2,14 @@
  * Owns one open file that others write to, and reads it line by line.
  *
  * It follows the file, not its name, so a renamed file is read to its end. Each read begins a little before the position. If the
- * bytes there have changed, the file was emptied or rewritten in place, and nothing more is read until `restart`. The first bytes
- * tell UTF-16 from other encodings.
+ * bytes there have changed, the file was emptied or rewritten in place, and nothing more is read until `restart`. A byte order
+ * mark at its beginning names its encoding.
  */
 
 import { createHash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
 import { encodingFrom, hasCode } from 'threadkeeper/plugin';
-import { type Line, LineSplitter } from './line-splitter.ts';
+import { type Line, LineSplitter, showsEncoding } from './line-splitter.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 /** A file is recognised by this many bytes at its beginning, and this many before the position. */
@@ -29,9 +29,8 @@ export const BEGINNING: FilePosition = { position: 0, prints: null };
 
 export interface TailedFileOptions {
   readonly lineBytesMax: number;
-  /** Encoding of text that is neither UTF-8 nor UTF-16; null: not set. */
+  /** Encoding of text without a byte order mark; null: UTF-8. */
   readonly encoding: string | null;
-  readonly warn: (text: string) => void;
 }
 
 export class TailedFile {
@@ -56,7 +55,6 @@ export class TailedFile {
   #recent: Buffer = Buffer.alloc(0);
   /** The last line from before the file was rewritten. */
   #leftover: Line | null = null;
-  #reportedLeftOut = 0;
 
   private constructor(identity: string, name: string, handle: FileHandle, options: TailedFileOptions) {
     this.identity = identity;
@@ -144,6 +142,7 @@ export class TailedFile {
     this.isRewritten ||= !bytes.subarray(0, known.length).equals(known);
     if (this.isRewritten) return null;
     if (this.#position < HEAD_BYTES) this.#head = Buffer.from(bytes.subarray(0, HEAD_BYTES));
+    if (!showsEncoding(this.#head)) return null;
     this.#splitter ??= this.#beginSplitting();
     const length = bytes.length - known.length;
     const whole = length - (length % this.#splitter.unitBytes);
@@ -151,13 +150,12 @@ export class TailedFile {
     this.#recent = whole === 0 ? Buffer.from(known) : bytes.subarray(0, known.length + whole);
     if (whole === 0) return null;
     this.#position += whole;
-    return this.#warned(this.#splitter.push(this.#recent.subarray(known.length)));
+    return this.#splitter.push(this.#recent.subarray(known.length));
   }
 
   /** The bytes after the last line feed as a line; null if no bytes follow it. */
   takeUnfinishedLine(): Line | null {
-    const line = this.#splitter?.end() ?? null;
-    return line === null ? null : (this.#warned([line])[0] ?? null);
+    return this.#splitter?.end() ?? null;
   }
 
   /** The position after a line of the last read. */
@@ -180,7 +178,6 @@ export class TailedFile {
     this.#head = Buffer.alloc(0);
     this.#recent = Buffer.alloc(0);
     this.#splitter = null;
-    this.#reportedLeftOut = 0;
     this.isRewritten = false;
   }
 
@@ -195,18 +192,6 @@ export class TailedFile {
       position: this.#position,
       encoding: encodingFrom(this.#head, encoding ?? undefined),
     });
-  }
-
-  /** The same lines, after a warning if others were skipped. */
-  #warned(lines: readonly Line[]): readonly Line[] {
-    const { lineBytesMax, warn } = this.#options;
-    const leftOut = this.#splitter?.leftOut ?? 0;
-    if (leftOut > this.#reportedLeftOut) {
-      const count = leftOut - this.#reportedLeftOut;
-      warn(`file-tail: skipped ${count} lines of ${this.name} longer than ${lineBytesMax} bytes`);
-    }
-    this.#reportedLeftOut = leftOut;
-    return lines;
   }
 
   async #size(): Promise<number> {

@@ -22,6 +22,7 @@ const PLACES_MAX = 750;
 export type FilePositions = ReadonlyMap<string, FilePosition>;
 
 interface TailedFilesOptions extends FollowedNames, TailedFileOptions {
+  readonly warn: (text: string) => void;
   /** Where to begin in files that exist at the very first scan. */
   readonly from: 'start' | 'end';
 }

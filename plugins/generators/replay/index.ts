@@ -12,7 +12,7 @@
  * | a column without a name | named by its position, such as `column_1`, or left out if it is empty |
  * | times | ISO 8601, `5/1/24` and other dates with numbers or a month's name, `202405`, `240501`, Unix time in seconds to nanoseconds, years, and spreadsheet serial dates. Times without an offset are UTC. A time of day is combined with the `date` column |
  * | 64-bit ids | strings with all their digits, in JSON too |
- * | encoding | UTF-8 and UTF-16 |
+ * | encoding | UTF-8, unless a byte order mark or `encoding` names another |
  *
  * If a file is ambiguous, the generator rejects it or logs a warning. Set `dates`, `yearsFrom` or `decimal` then.
  *
@@ -69,7 +69,7 @@ const options = fields({
   yearsFrom: optional(number({ min: 1000, max: 9900, whole: true })),
   /** How to read 1,004 or 1.234. */
   decimal: optional(oneOf(['.', ','])),
-  /** The encoding, if it is neither UTF-8 nor UTF-16, such as `windows-1252`. */
+  /** The encoding of text without a byte order mark, such as `windows-1252` or `utf-16le`. Default UTF-8. */
   encoding: optional(textEncoding()),
 });
 

@@ -7,7 +7,7 @@
 
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { extname } from 'node:path';
-import { encodingOf } from '../../../core/kit/saved-text.ts';
+import { decodeLossy } from '../../../core/kit/saved-text.ts';
 
 export type ConfigKind = 'module' | 'json' | 'yaml' | 'zoo.cfg';
 
@@ -41,8 +41,7 @@ function startOf(path: string): string | null {
   const file = openSync(path, 'r');
   try {
     const bytes = Buffer.alloc(START_BYTES);
-    const start = bytes.subarray(0, readSync(file, bytes, 0, START_BYTES, 0));
-    return new TextDecoder(encodingOf(start)).decode(start);
+    return decodeLossy(bytes.subarray(0, readSync(file, bytes, 0, START_BYTES, 0)));
   } finally {
     closeSync(file);
   }

@@ -38,6 +38,8 @@ export async function* readInputLines(
       to = chunk.indexOf(NEWLINE, from) + 1 || chunk.length;
       try {
         const [text = ''] = splitter?.push(chunk.subarray(from, to)) ?? [];
+        if (text.includes('\0'))
+          throw new UsageError(`line ${number} has zeros, as UTF-16 without a byte order mark does`);
         // Concatenated files have byte-order marks in the middle.
         if (text.trim() !== '') lines.push({ text: text.replace(/^\ufeff/, ''), number });
       } catch (error) {

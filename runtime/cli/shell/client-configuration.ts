@@ -17,7 +17,7 @@
 import { readFileSync } from 'node:fs';
 import { ConfigError, hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
-import { decodeProperties, PropertySyntaxError, parseProperties } from '../../app/config/zoo-cfg/java-properties.ts';
+import { PropertySyntaxError, parseProperties } from '../../app/config/zoo-cfg/java-properties.ts';
 import type { ClientTls } from '../../client/connection/socket-transport.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import type { SaslCredentials } from '../../client/session/sasl-login.ts';
@@ -57,7 +57,7 @@ function readSwitch({ file, get }: Settings, key: string): boolean | undefined {
 
 /** If a key comes twice, the last one counts. */
 function readProperties(file: string): ReadonlyMap<string, string> {
-  const text = decodeProperties(readFile(file, { key: '-client-configuration', origin: file }));
+  const text = readText(file, { key: '-client-configuration', origin: file });
   try {
     return new Map(parseProperties(text).map(({ key, value }) => [key, value]));
   } catch (error) {

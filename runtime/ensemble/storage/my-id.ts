@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { decodeText } from '../../../core/kit/saved-text.ts';
+import { decodeLossy } from '../../../core/kit/saved-text.ts';
 
 export const SERVER_ID_MAX = 254;
 
@@ -11,12 +11,7 @@ export function myIdText(dataDir: string): string | null {
   const path = join(dataDir, 'myid');
   if (!existsSync(path)) return null;
   const bytes = readFileSync(path);
-  if (bytes.every((byte) => byte === 0)) return '';
-  try {
-    return decodeText(bytes).trim();
-  } catch {
-    return bytes.toString('latin1').trim();
-  }
+  return bytes.every((byte) => byte === 0) ? '' : decodeLossy(bytes).trim();
 }
 
 /** null without a file, and if it has no number from 0 to 254: a standalone ZooKeeper ignores the content. */

@@ -6,8 +6,6 @@
  * the first `=`, `:` or white space without a backslash before it.
  */
 
-import { decodeText } from '../../../../core/kit/saved-text.ts';
-
 interface Property {
   readonly key: string;
   readonly value: string;
@@ -22,18 +20,6 @@ export class PropertySyntaxError extends Error {
   constructor(line: number, found: string) {
     super(`\\u is followed by ${JSON.stringify(found)} instead of four hexadecimal digits`);
     this.line = line;
-  }
-}
-
-/**
- * Java reads the bytes as ISO-8859-1. Valid UTF-8, or UTF-16 with a byte-order mark, is read as such, because ISO-8859-1 text almost
- * never looks like it by accident.
- */
-export function decodeProperties(bytes: Uint8Array): string {
-  try {
-    return decodeText(bytes);
-  } catch {
-    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
   }
 }
 

@@ -5,9 +5,10 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import { shorten } from '../../../../core/kit/config-problems.ts';
-import { type ConfigProblem, isSystemError } from '../../../../core/kit/errors.ts';
+import { type ConfigProblem, hasCode, isSystemError, messageOf } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
-import { decodeProperties, PropertySyntaxError, parseProperties } from './java-properties.ts';
+import { decodeText } from '../../../../core/kit/saved-text.ts';
+import { PropertySyntaxError, parseProperties } from './java-properties.ts';
 import { isServerProperty, plainKey, ruleOf } from './key-rules.ts';
 
 export interface ZooEntry {
@@ -127,16 +128,16 @@ export class ZooFile {
 
   *#read(path: string): Iterable<[string, ZooEntry]> {
     try {
-      for (const { key, value, line } of parseProperties(decodeProperties(readFileSync(path)))) {
+      for (const { key, value, line } of parseProperties(decodeText(readFileSync(path)))) {
         const trimmed = key.trim();
         yield [plainKey(trimmed), { key: trimmed, value: value.trim(), origin: `${path}:${line}`, isProperty: false }];
       }
     } catch (error) {
       const isSyntax = error instanceof PropertySyntaxError;
-      if (!isSyntax && !isSystemError(error)) throw error;
+      if (!isSyntax && !isSystemError(error) && !hasCode(error, 'NOT_TEXT')) throw error;
       const origin = isSyntax ? `${path}:${error.line}` : path;
       const expected = 'a zoo.cfg: lines of key=value';
-      this.findings.problems.push({ origin, key: '(whole file)', expected, found: error.message });
+      this.findings.problems.push({ origin, key: '(whole file)', expected, found: messageOf(error) });
     }
   }
 

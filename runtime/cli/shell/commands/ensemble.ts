@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { decodeProperties } from '../../../app/config/zoo-cfg/java-properties.ts';
+import { decodeText } from '../../../../core/kit/saved-text.ts';
 import { clientConnectString, type EnsembleConfig, type Reconfiguration } from '../../../client/ensemble-config.ts';
 import { type Command, type CommandTable, type ParsedArguments, STAT_OPTION } from '../command.ts';
 import { CommandError, usageError } from '../command-error.ts';
@@ -103,7 +103,7 @@ function splitList(text = ''): string[] {
 export function readMembers(file: string): string[] {
   let text: string;
   try {
-    text = decodeProperties(readFileSync(file));
+    text = decodeText(readFileSync(file));
   } catch (error) {
     throw new CommandError(`Error processing ${file}: ${messageOf(error)}`);
   }

@@ -1,5 +1,5 @@
 /**
- * LZ4 frames, as Kafka's clients write them.
+ * LZ4 frames, as Kafka's clients write them. We don't use `lz4js`, because it truncates silently at its limit.
  *
  *     frame    = magic=0x184d2204 flags sizes [contentSize 8] [dictionary 4] headerChecksum { block } 0 0 0 0 [checksum 4]
  *     flags    = bits 6 and 7: version 1; 4: each block has a checksum; 3: content size; 2: checksum; 0: dictionary

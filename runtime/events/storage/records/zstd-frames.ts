@@ -1,5 +1,6 @@
 /**
- * Unpacks zstd frames for a Node.js that cannot (before 22.15).
+ * Unpacks zstd frames for a Node.js that cannot (before 22.15), so it can go when we drop those versions. We don't use `fzstd`,
+ * because it allocated 256 MiB for a frame of ten bytes.
  *
  *     frame     = magic=0xfd2fb528 flags [window 1] [dictionary 0 to 4] [contentSize 0 to 8] { block } [checksum 4]
  *     flags     = bits 6 and 7: size of contentSize; 5: no window; 2: checksum; 0 and 1: size of dictionary

@@ -14,8 +14,6 @@ function encoded(text: string): Readonly<Record<string, Buffer>> {
     marked: Buffer.from(`\ufeff${text}`),
     little,
     big,
-    'little without a mark': little.subarray(2),
-    'big without a mark': big.subarray(2),
   };
 }
 
@@ -60,13 +58,21 @@ saved('bytes that are no such text are refused with their line, not replaced', (
     [Buffer.from('Zoë', 'latin1'), 1],
     [Buffer.from('a\n\nZoë\nb', 'latin1'), 3],
     [Buffer.from('ÿ is the last letter, in a code page', 'latin1'), 1],
-    [Buffer.concat([Buffer.from('first\n'), Buffer.from('second\n', 'utf16le')]), 2],
+    [Buffer.concat([Buffer.from('first\n'), Buffer.of(0xe2, 0x82)]), 2],
   ] as const)
     assert.throws(
       () => decodeText(bytes),
-      new RegExp(`expected text in UTF-8, or in UTF-16, found another encoding in line ${line} `),
+      new RegExp(`expected text in UTF-8, found another encoding in line ${line}: save it as UTF-8`),
     );
-  assert.throws(() => decodeText(Buffer.from('one\ntwo\0')), /in line 2 \(there are zeros, as in UTF-16\): save it/);
+  assert.is(decodeText(Buffer.from('\ufffd is a character')), '\ufffd is a character');
+});
+
+saved('UTF-16 without a mark is not guessed: it is refused with that cause, and read when it is named', async () => {
+  const little = Buffer.from(TEXT, 'utf16le');
+  for (const bytes of [little, Buffer.from(little).swap16(), Buffer.from('ascii', 'utf16le')])
+    assert.throws(() => decodeText(bytes), /found zeros, as in UTF-16 without a byte order mark, in line 1/);
+  assert.is(decodeText(little, 'utf-16le'), TEXT);
+  assert.is(await read([little.subarray(0, 3), little.subarray(3)], 'utf-16le'), TEXT);
 });
 
 saved('another encoding is read when it is named, unless a mark says more', async () => {
@@ -76,7 +82,7 @@ saved('another encoding is read when it is named, unless a mark says more', asyn
   assert.is(decodeText(Buffer.from('\ufeffZoë'), 'windows-1252'), 'Zoë');
   assert.throws(
     () => decodeText(Buffer.from('a\nZoë', 'latin1'), 'shift_jis'),
-    /expected text in shift_jis, found another encoding in line 2$/,
+    /expected text in SHIFT_JIS, found another encoding in line 2:/,
   );
   assert.equal(['cp1252', 'latin1', 'klingon'].map(isEncoding), [true, true, false]);
 });

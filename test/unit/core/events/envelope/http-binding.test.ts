@@ -117,7 +117,7 @@ binding('JSON is read in the charset of its content type, and an unknown charset
   assert.is(status, 415);
   assert.match(message, /^charset "klingon" is not supported: send UTF-8$/);
   const wrong = refusal({ 'content-type': 'application/json; charset=shift_jis' }, Buffer.of(0x22, 0x81, 0x22));
-  assert.match(wrong.message, /^the body: expected text in shift_jis, found another encoding in line 1/);
+  assert.match(wrong.message, /^the body: expected text in SHIFT_JIS, found another encoding in line 1/);
 });
 
 binding('data received in another charset is sent as UTF-8, and labelled so', () => {

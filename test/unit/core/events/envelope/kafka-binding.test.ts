@@ -116,7 +116,8 @@ binding('UTF-16 is read where the content type or a byte order mark says so', ()
   const read = (type: string, value: Buffer) => readKafkaRecord(record(value, { 'content-type': type }), PLACE).data;
   assert.is(read('application/json; charset=UTF-16LE', little), 'Zoë');
   assert.is(read('text/plain; charset="utf-16be"', big), '"Zoë"');
-  for (const value of [little, big]) assert.is(read('text/plain; charset=utf-16', value), '"Zoë"');
+  for (const value of [little, Buffer.concat([Buffer.of(0xfe, 0xff), big])])
+    assert.is(read('text/plain; charset=utf-16', value), '"Zoë"');
   assert.is(read('text/plain', Buffer.from('\ufeffZoë', 'utf16le').swap16()), 'Zoë');
   assert.is(readKafkaRecord(record(little), PLACE).data_base64, little.toString('base64'));
 });

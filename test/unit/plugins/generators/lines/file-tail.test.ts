@@ -125,7 +125,7 @@ generator(
     appendFileSync(file, '\ufeffKöln\n');
     await second.until(2);
     truncateSync(file, 0);
-    appendFileSync(file, Buffer.from('Köln 2\n', 'utf16le'));
+    appendFileSync(file, Buffer.from('\ufeffKöln 2\n', 'utf16le'));
     await second.until(3);
     await second.stop();
     assert.equal([...first.lines, ...second.lines], ['München €', 'Zoë', 'Köln', 'Köln 2']);
@@ -151,7 +151,7 @@ generator('refuses each line in another encoding once, with its place, and reads
   const refused = (text: string, start: number) =>
     new UndecodedEvent(
       { data_base64: Buffer.from(text, 'latin1').toString('base64') },
-      `app.log, the line at byte ${start}: expected text in UTF-8, or in UTF-16, found another encoding (Windows-1252, perhaps): set encoding`,
+      `app.log, the line at byte ${start}: expected text in UTF-8, found another encoding: set encoding`,
     );
   assert.equal(
     [...first.lines, ...second.lines],
@@ -175,7 +175,7 @@ generator('names the configured encoding for a line in another one, and zeros as
     'テ',
     'sjis.log, the line at byte 3: expected text in shift_jis, found another encoding: correct the option encoding',
     'one',
-    'mixed.log, the line at byte 4: expected text in UTF-8, or in UTF-16, found another encoding (there are zeros, as in UTF-16): set encoding',
+    'mixed.log, the line at byte 4: expected text in UTF-8, found zeros, as in UTF-16 without a byte order mark: set encoding',
   ]);
 });
 

@@ -1,5 +1,6 @@
 /** What becomes of lines with and without a key, and of lines that are too long. */
 
+import { UndecodedEvent } from 'threadkeeper/plugin';
 import { type LineOptions, lineReader } from '../../../../../plugins/generators/lines/line-event.ts';
 import { linesOf } from '../../../../../plugins/generators/lines/stdin.ts';
 import { makeBench } from '../../../../support/plugin-bench.ts';
@@ -18,7 +19,7 @@ async function keysOf(input: string, given: Partial<LineOptions>) {
   const options = { ...USUAL, ...given };
   const readLines = lineReader(options, context.log);
   const keys: unknown[] = [];
-  for await (const lines of linesOf(chunksOf(input), options, context.log))
+  for await (const lines of linesOf(chunksOf(input), options))
     keys.push(...readLines(lines, 'stdin').map((event) => Reflect.get(event, 'partitionkey')));
   return { keys, warnings };
 }
@@ -31,10 +32,22 @@ t('a key may be an object or a line of text, and a missing one causes one warnin
   assert.equal(await keysOf('ada\n', { format: 'text', key: 'data' }), { keys: ['ada'], warnings: [] });
 });
 
-t('a line that is too long is reported before the input ends', async () => {
-  const { context, lines } = makeBench();
-  await linesOf(chunksOf(`${'x'.repeat(200)}\n1\n`, '2\n'), USUAL, context.log).next();
-  assert.equal(lines, ['stdin: skipped 1 lines longer than 100 bytes']);
-});
+t(
+  'a line that is too long becomes a dead letter with its place and its beginning, and the next one is read',
+  async () => {
+    const readLines = lineReader(USUAL, makeBench().context.log);
+    const events: unknown[] = [];
+    for await (const lines of linesOf(chunksOf(`1\n${'x'.repeat(150)}`, `${'y'.repeat(50)}\n2\n`), USUAL))
+      events.push(...readLines(lines, 'stdin'));
+    assert.equal(events, [
+      { type: 'line', data: 1 },
+      new UndecodedEvent(
+        { data_base64: btoa('x'.repeat(100)) },
+        'stdin, the line at byte 2: it has 200 bytes, and only its beginning is kept: raise lineBytesMax from 100',
+      ),
+      { type: 'line', data: 2 },
+    ]);
+  },
+);
 
 t.run();

@@ -52,7 +52,7 @@ splitter('reads UTF-16, removes byte-order marks, and ignores line feeds across 
   }
 });
 
-splitter('skips and counts a line that is too long, and continues after it', () => {
+splitter('keeps only the beginning of a line that is too long, and continues after it', () => {
   const long = new LineSplitter({ lineBytesMax: 4 });
   const lines = [
     ...long.push(Buffer.from('abcd\nabc')),
@@ -61,9 +61,9 @@ splitter('skips and counts a line that is too long, and continues after it', () 
   ];
   assert.equal(lines, [
     { text: 'abcd', end: 5 },
+    { bytes: Buffer.from('abcd'), excessiveBytes: 6, start: 5, end: 12 },
     { text: 'ok', end: 15 },
   ]);
-  assert.is(long.leftOut, 1);
 });
 
 splitter('keeps the bytes of a line in another encoding, with its position, and reads the others', () => {

@@ -144,8 +144,7 @@ rotation('a last line without a line feed counts once the file is quiet, even in
   writeFileSync(at('app.log'), Buffer.from('Ende\nZoë', 'latin1'));
   const following = await follow(path, FILE, { speed: SPEED });
   await following.until(2);
-  const reason =
-    'app.log, the line at byte 5: expected text in UTF-8, or in UTF-16, found another encoding (Windows-1252, perhaps): set encoding';
+  const reason = 'app.log, the line at byte 5: expected text in UTF-8, found another encoding: set encoding';
   assert.equal(await finish(following), ['Ende', new UndecodedEvent({ data_base64: 'Wm/r' }, reason)]);
 });
 

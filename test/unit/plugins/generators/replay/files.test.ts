@@ -69,7 +69,6 @@ files('a table reads the same however it was saved', async () => {
     ['marked.csv', `\ufeff${csv}`],
     ['utf16.csv', utf16(csv)],
     ['utf16-swapped.csv', utf16(csv).swap16()],
-    ['utf16-unmarked.csv', utf16(csv).subarray(2)],
     ['UPPER.CSV', csv],
     ['tabs.tsv', csv.replaceAll(',', '\t')],
     ['unicode-text.txt', utf16(csv.replaceAll(',', '\t'))],
@@ -436,7 +435,7 @@ files('an unusable file is refused with the line and the reason', async () => {
     [
       'latin.csv',
       Buffer.from(`time,who\n${AT},Zoë\n`, 'latin1'),
-      'expected text in UTF-8, or in UTF-16, found another encoding in line 2 (Windows-1252, perhaps): save it as UTF-8, or set encoding',
+      'expected text in UTF-8, found another encoding in line 2: save it as UTF-8, or set encoding',
     ],
   ] as const) {
     const found = await refusal(name, content);

@@ -133,21 +133,12 @@ find('JSON and YAML may have comments, byte-order marks and Windows line ends', 
     ['.threadkeeperrc', yaml],
     ['.threadkeeperrc', '{a: Zoë, b: [1, 2]}'],
   ] as const) {
-    for (const content of [
-      text,
-      `\ufeff${text}`,
-      Buffer.from(`\ufeff${text}`, 'utf16le'),
-      Buffer.from(text, 'utf16le'),
-    ]) {
+    for (const content of [text, `\ufeff${text}`, Buffer.from(`\ufeff${text}`, 'utf16le')]) {
       const path = await put(name, content);
       assert.equal((await readConfigFile(path))?.content, { a: 'Zoë', b: [1, 2] }, `${name}: ${text}`);
     }
     const latin = await put(name, Buffer.from(text, 'latin1'));
-    await assert.rejects(
-      readConfigFile(latin),
-      /expected text in UTF-8, or in UTF-16, found another encoding in line \d /,
-      name,
-    );
+    await assert.rejects(readConfigFile(latin), /expected text in UTF-8, found another encoding in line \d:/, name);
   }
 });
 

@@ -125,6 +125,10 @@ t(
     latin.press(Buffer.from('version\ncreate /a München\n', 'latin1'));
     assert.is(await latin.end(), 2);
     assert.match(latin.stderr, 'line 2 is not valid UTF-8');
+    const unmarked = start(false);
+    unmarked.press(Buffer.from('version\n', 'utf16le'));
+    assert.is(await unmarked.end(), 2);
+    assert.match(unmarked.stderr, 'line 1 has zeros, as UTF-16 without a byte order mark does');
   },
 );
 

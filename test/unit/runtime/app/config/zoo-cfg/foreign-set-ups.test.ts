@@ -129,6 +129,11 @@ t('a zoo.cfg may be in UTF-16', async () => {
   assert.is(servers[0]?.clientPort, 2181);
 });
 
+t('a zoo.cfg in ISO-8859-1 is refused with its line, and never read as other letters', async () => {
+  const file = put('zoo.cfg', Buffer.from(`${BASE}dataLogDir=größe\n`, 'latin1'));
+  assert.match(await problemOf(load(file)), 'found another encoding in line 4: save it as UTF-8');
+});
+
 t('a key in the wrong case is named where the right one is missing', async () => {
   const file = put('zoo.cfg', `dataDir=zk\nClientPort=2181\n${ADMIN_OFF}`);
   assert.match(

@@ -1,8 +1,4 @@
-import {
-  decodeProperties,
-  PropertySyntaxError,
-  parseProperties,
-} from '../../../../../../runtime/app/config/zoo-cfg/java-properties.ts';
+import { PropertySyntaxError, parseProperties } from '../../../../../../runtime/app/config/zoo-cfg/java-properties.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
 const t = suite('runtime/config/zoo-cfg/java-properties');
@@ -47,11 +43,6 @@ t('escapes are decoded as in Java', () => {
   assert.equal(pairs('a\\ b\\=c=\\t|\\n|\\u00fc|\\:|\\q|\\\\'), [['a b=c', '\t|\n|ü|:|q|\\']]);
   const error = assert.throws(() => parseProperties('ok=1\nbad=\\u12x4'), PropertySyntaxError);
   assert.is((error as PropertySyntaxError).line, 2);
-});
-
-t('valid UTF-8 is read as such, and other bytes as ISO-8859-1', () => {
-  assert.is(decodeProperties(Buffer.from('dataDir=/größe', 'utf8')), 'dataDir=/größe');
-  assert.is(decodeProperties(Buffer.from('dataDir=/größe', 'latin1')), 'dataDir=/größe');
 });
 
 t.run();

@@ -216,7 +216,7 @@ schemas('two topics may have schemas with the same identifier', async () => {
 
 schemas('a file is JSON whatever the case of its extension, also in UTF-16 and with comments', async () => {
   const text = `\ufeff// what a shop sells\r\n${JSON.stringify(ORDER)}`;
-  writeFileSync(join(directory.path, 'ORDER.JSON'), Buffer.from(text, 'utf16le'));
+  writeFileSync(join(directory.path, 'ORDER.JSON'), Buffer.from(`\ufeff${text}`, 'utf16le'));
   const config = { schema: './ORDER.JSON', version: null, compatibility: 'backward' } as const;
   const options = { schemas: { orders: config }, directory: directory.path, origin: 'test' };
   const services = { znodes: new MapZnodes(), seams: SYSTEM_SEAMS, closing: NEVER };
