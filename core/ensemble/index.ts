@@ -2,7 +2,7 @@
 
 export type { Blame, BlameMark } from './history/blame-scan.ts';
 export type { PathChange } from './history/range-diff.ts';
-export { type Acl, Permission } from './jute/acl.ts';
+export { type Acl, OPEN_ACL, Permission } from './jute/acl.ts';
 export { readConnectResponse } from './jute/connect.ts';
 export { FrameDecoder } from './jute/frame.ts';
 export type { Stat } from './jute/stat.ts';

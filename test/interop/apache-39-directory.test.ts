@@ -4,6 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { start } from '../../runtime/app/index.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { apache39ClassPath } from '../support/apache-39.ts';
@@ -91,6 +92,21 @@ t('a directory goes back and forth between us and Apache ZooKeeper 3.9, each wit
       assert.equal(log.match(/^.*(problem reading snap|corruption|not matching|mismatch).*$/gim), null);
       await apache.stop();
     }
+  }
+});
+
+t("an app's own znodes, which are closed here, need no super user on Apache ZooKeeper", async () => {
+  const dataDir = join(directory.path, 'data');
+  const pipelines = [{ name: 'p', topic: 't', propagator: 'memory', handler: 'log' }];
+  const log = (): void => {};
+  await (await start({ config: { ensemble: { replicas: 1, clientPort: 0, dataDir }, pipelines }, log })).close();
+  apache = await startApacheZooKeeper({ classPath, dataDirs: [dataDir] });
+  const ensemble = { connect: apache.connectString, dataDir: join(directory.path, 'worker') };
+  const moved = await start({ config: { ensemble, pipelines: [{ ...pipelines[0], name: 'p', inFlightMax: 7 }] }, log });
+  try {
+    assert.is((await moved.liveConfig.rollback(1)).number, 3);
+  } finally {
+    await moved.close();
   }
 });
 

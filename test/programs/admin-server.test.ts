@@ -1,7 +1,6 @@
 /** The HTTP side of replicas: commands, health, metrics, snapshots, and what strangers may try on it. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Permission } from '../../core/ensemble/jute/acl.ts';
 import { SnapshotReader } from '../../core/ensemble/tree/snapshot-reader.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';
@@ -13,13 +12,14 @@ import { startThreadkeeper } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
 const t = suite('programs/admin server');
-const AUTHORIZATION = { authorization: 'digest admin:secret' };
+const AUTHORIZATION = { authorization: 'digest super:secret' };
 let ensemble: TestEnsemble;
 
 t.before(async () => {
   ensemble = await startTestEnsemble({
     inMemory: false,
     adminPort: 0,
+    superDigest: 'super:lK75jTNcA+U9vtVEw5vB51mj/w4=',
     metricsPort: 0,
     adminSnapshotIntervalMs: 60_000,
   });
@@ -128,7 +128,7 @@ t('the port for metrics serves them and nothing else', async () => {
   assert.equal([(await at('/commands')).status, (await at('/livez')).status], [404, 404]);
 });
 
-t('a snapshot is sent to who may do everything, once in a while, and holds the tree', async () => {
+t('a snapshot is sent to the super user, once in a while, and holds the tree', async () => {
   const client = ensemble.client({ replica: 3 });
   await client.create('/saved', 'in the snapshot');
   assert.is((await get(3, '/commands/snapshot')).status, 401);
@@ -148,14 +148,10 @@ t('a snapshot is sent to who may do everything, once in a while, and holds the t
   await client.close();
 });
 
-t('a snapshot needs all permissions on /', async () => {
-  const client = ensemble.client();
-  const anyone = (perms: number) => [{ perms, scheme: 'world', id: 'anyone' }];
-  const { acl } = await client.getAcl('/');
-  await client.setAcl('/', anyone(Permission.read | Permission.admin));
-  await eventually(async () => (await get(2, '/commands/snapshot', AUTHORIZATION)).status === 403);
-  await client.setAcl('/', acl);
-  await client.close();
+t('a made-up login gets no snapshot, although it has all permissions on /', async () => {
+  const response = await get(2, '/commands/snapshot', { authorization: 'digest made:up' });
+  assert.is(response.status, 403);
+  assert.match(await response.text(), 'Set superDigest');
 });
 
 t('restore is refused with the reason', async () => {

@@ -49,7 +49,7 @@ t('start logs the same warning before it opens a port', async () => {
     start({ config: { ensemble }, log }).then((runtime) => runtime.close()),
     /enough/,
   );
-  assert.match(lines.join('\n'), /^warn no authentication is configured.*can change topics, offsets/);
+  assert.match(lines.join('\n'), /^warn no authentication is configured.*can read and change your znodes/);
 });
 
 t.run();

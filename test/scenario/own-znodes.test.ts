@@ -1,4 +1,4 @@
-/** With authentication, only the runtime and the super user can use `/threadkeeper`, and nobody else's configuration is loaded. */
+/** Only the runtime and the super user can use `/threadkeeper`. With authentication, nobody else's configuration is loaded. */
 
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import type { Configuration, Runtime } from '../../runtime/app/index.ts';
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { type Client, type ClientOptions, connect } from '../../runtime/client/index.ts';
 import { listPaths, readSubtree } from '../../runtime/client/requests/subtree.ts';
+import { RECORDS_PATH } from '../../runtime/events/shared/values/kept-texts.ts';
 import { makeAuthority } from '../support/certificates.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
@@ -88,13 +89,48 @@ function withOtherModule(number: number): { readonly data: string; readonly wasL
   return { data, wasLoaded: () => existsSync(mark) };
 }
 
+t('without authentication, an app closes its znodes, and its rollbacks still work after a restart', async () => {
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'data') };
+  await (await begin({ ensemble, pipelines: idle(1) })).close();
+  const runtime = await begin({ ensemble, pipelines: idle(2) });
+  const stranger = clientOf(runtime.connectString);
+  const paths = listPaths(await readSubtree(runtime.client(), ROOT), ROOT).filter((path) => path !== RECORDS_PATH);
+  assert.ok(paths.includes(APPLIED));
+  for (const path of paths) {
+    await assert.rejects(stranger.getData(path), isRefusal);
+    await assert.rejects(stranger.setAcl(path, OPEN_ACL), isRefusal);
+    await assert.rejects(stranger.create(`${path}/x`), isRefusal);
+  }
+  await stranger.create('/mine');
+  await stranger.create(`${RECORDS_PATH}/1`);
+  assert.is((await runtime.liveConfig.rollback(1)).number, 3);
+  assert.not.match(lines.join('\n'), /others could have written/);
+});
+
+t('a process cannot connect to an app without a login, until that runs with --no-pipelines', async () => {
+  const config = {
+    ensemble: { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'data') },
+    pipelines: idle(1),
+  };
+  const workerOf = ({ connectString }: Runtime) =>
+    begin({ ensemble: { connect: connectString }, propagator: 'memory', pipelines: idle(1) });
+  const app = await begin({ ...config, propagator: 'memory' });
+  await assert.rejects(workerOf(app), /start it with --no-pipelines/);
+  await app.close();
+
+  const server = await start({ config, pipelines: false, log: () => {} });
+  ended.push(() => server.close());
+  const worker = await workerOf(server);
+  assert.equal((await worker.client().getAcl(APPLIED)).acl, OPEN_ACL);
+});
+
 t('data from before authentication is closed at the start, keeps working, and its history is not loaded', async () => {
   const ensemble = { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'data') };
   const pipelines = idle(1, { propagator: { use: 'log', options: { partitions: 1 } } });
   const before = await begin({ ensemble, pipelines });
   await before.publish('t', [{ type: 'a', data: 1 }]);
   const other = withOtherModule(1);
-  await clientOf(before.connectString).setData(`${ROOT}/config/history/1`, other.data);
+  await before.client().setData(`${ROOT}/config/history/1`, other.data);
   await before.close();
 
   const secured = { ...ensemble, saslUsers: USERS, superDigest: SUPER_DIGEST };

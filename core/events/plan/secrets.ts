@@ -3,24 +3,28 @@
  *
  * | kind | is | harmless |
  * |---|---|---|
- * | `secret` | a string whose key says so (`password`, `apiKey` …, but not `passwordFile`), or a URL with a password | variables |
+ * | `secret` | a string whose key says so (`password`, `apiKey` …, but not `passwordFile`), or an address with a password | variables |
  * | `header` | any other value below `headers` | variables, and a few standard headers |
+ * | `connection` | any other value in or below `connection`, which only a driver understands | variables, and keys such as `host` |
  * | `url` | any other URL in the options of a plugin | scheme, host, port, variables |
  */
 
 /** The keys and array indexes that lead from the root to a value. */
 export type Path = readonly string[];
 
-export type SecretKind = 'secret' | 'header' | 'url';
+export type SecretKind = 'secret' | 'header' | 'connection' | 'url';
 
 const SECRET_NAME =
-  /(?:^|[-_./ ])(?:pass(?:word|wd|phrase)?|secret|token|(?:api|access|private|secret|signing)[-_ ]?key|authorization|cookie|credential)s?$/;
+  /(?:^|[-_./ ])(?:pass(?:word|wd|phrase)?|pwd|secret|token|(?:api|access|private|secret|signing)[-_ ]?key|authorization|cookie|credential)s?$/;
 const URL_NAME = /(?:^|[-_])(?:url|uri|endpoint|dsn)s?$/;
 /** These URLs name something; nobody logs in with them. */
 const IDENTIFIER_NAME = /^(?:source|dataschema|\$schema|\$id|\$ref)$/;
 const HARMLESS_HEADER = /^(?:accept(?:-encoding|-language)?|cache-control|content-(?:type|encoding)|user-agent)$/;
 /** `scheme://user:password@host` */
 const SECRET_ADDRESS = /^\s*[a-z][\w+.:-]*:\/\/[^/?#\s:@]*:[^/?#\s@]+@/i;
+/** `Server=db;Password=…`, or `host=db password=…` */
+const SECRET_PAIR = /(?:^|[\s;&?])(?:password|pwd)\s*=\s*(?!\$\{)[^\s;&?$:@]/i;
+const HARMLESS_CONNECTION = /^(?:host(?:name)?|server|port|database|schema|user(?:name)?|file(?:name)?|path)$/i;
 const URL_PARTS = /^\s*([a-z][\w+.:-]*:\/\/)(?:([^/?#]*)@)?([^/?#;\\]*)(.*)$/is;
 /** As variables.ts fills them in. */
 const VARIABLE = /(?<!\$)\$\{(?:env:)?[A-Za-z_]\w*\}/g;
@@ -32,7 +36,7 @@ const NO_LITERAL_PATH = /^(?:[/\uffff]|[?&][\w-]+=\uffff)*$/;
 /** Whether a value with this key is a secret. */
 export function isSecret(name: string, value: unknown): boolean {
   if (typeof value !== 'string' || value === '') return false;
-  return SECRET_NAME.test(wordsOf(name)) || SECRET_ADDRESS.test(value);
+  return SECRET_NAME.test(wordsOf(name)) || SECRET_ADDRESS.test(value) || SECRET_PAIR.test(value);
 }
 
 /** @returns null for an ordinary string */
@@ -43,7 +47,8 @@ export function secretKindOf(path: Path, text: string): SecretKind | null {
   if (start < 0 || text === '') return null;
   if (path.slice(start).some((key) => /(?:^|[-_])headers$/.test(wordsOf(key)))) return 'header';
   const isUrl = URL_PARTS.test(text) && !IDENTIFIER_NAME.test(name) && !text.startsWith('file:');
-  return isUrl || URL_NAME.test(wordsOf(name)) ? 'url' : null;
+  if (isUrl || URL_NAME.test(wordsOf(name))) return 'url';
+  return path.includes('connection', start) ? 'connection' : null;
 }
 
 /** Whether a string of this kind is known to reveal nothing. */
@@ -52,6 +57,7 @@ export function isHarmless(kind: SecretKind, path: Path, text: string): boolean 
   const rest = text.replace(VARIABLE, SLOT);
   const name = nameOf(path);
   if (kind === 'header') return HARMLESS_HEADER.test(name.toLowerCase());
+  if (kind === 'connection') return HARMLESS_CONNECTION.test(name);
   if (SECRET_NAME.test(wordsOf(name))) return false;
   const [, scheme, login = SLOT, , tail = ''] = URL_PARTS.exec(rest) ?? [];
   if (scheme === undefined) return !/[/?@=]/.test(rest) || NO_LITERAL_PATH.test(rest);

@@ -7,21 +7,13 @@
 
 import { type CatalogEntry, changeCatalog, type WantedPipeline } from '../../../core/events/plan/catalog.ts';
 import { fieldOf, handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
-import { type DeclaredSecrets, secretsIn } from '../../../core/events/plan/declared-secrets.ts';
-import { redact, shown } from '../../../core/events/plan/redaction.ts';
-import { canonicalJson } from '../../../core/kit/json-text.ts';
+import { shown } from '../../../core/events/plan/redaction.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import type { ConfigEntry } from '../../app/config/live/config-entry.ts';
-import { APPLIED_PATH, type ConfigHistory, HISTORY_PATH } from '../../app/config/live/config-history.ts';
+import { APPLIED_PATH, HISTORY_PATH } from '../../app/config/live/config-history.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { jsonIn } from '../../events/shared/znodes.ts';
-import type { Log } from '../../kit/logger.ts';
 
-export function withoutSecrets(entry: ConfigEntry, declared: DeclaredSecrets): ConfigEntry {
-  return { ...entry, config: shown(entry.config, [], secretsIn(entry.config, declared)) };
-}
-
-/** The data of a znode as it may be shown. */
+/** The data of a znode as it may be shown. A start removes the secrets from the entries, but their past versions keep them. */
 export function shownZnodeData(path: string, data: Buffer): Buffer {
   if (path !== APPLIED_PATH && !path.startsWith(`${HISTORY_PATH}/`)) return data;
   try {
@@ -31,18 +23,6 @@ export function shownZnodeData(path: string, data: Buffer): Buffer {
     // It is not an entry.
     return data;
   }
-}
-
-/** The entries are not rewritten: a rollback needs them, and a znode that is written again would count as trusted. */
-export async function warnOfSecrets(history: ConfigHistory, declared: DeclaredSecrets, log: Log): Promise<void> {
-  const hasSecrets = ({ config }: ConfigEntry): boolean =>
-    canonicalJson(redact(config, secretsIn(config, declared)).value) !== canonicalJson(config);
-  const entries = await Promise.all((await history.numbers()).map((number) => history.entry(number).catch(() => null)));
-  const numbers = entries.flatMap((entry) => (entry !== null && hasSecrets(entry) ? entry.number : []));
-  if (numbers.length === 0) return;
-  const found = `an earlier release has stored secret options, URLs or headers in configurations ${numbers.join(', ')}`;
-  const advice = `replace their tokens, or delete these znodes below ${HISTORY_PATH}`;
-  log('warn', `${found}; clients that may read the znodes can see them: ${advice}`);
 }
 
 /** Each pipeline as the last configuration that had it. */

@@ -5,7 +5,7 @@
  * The file gives back the pages of deleted records (E381), and neither that nor a purge needs room for a copy.
  */
 
-import { existsSync, renameSync, rmSync } from 'node:fs';
+import { accessSync, constants, existsSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
@@ -76,6 +76,27 @@ function readFailure(id: number, cause: unknown): Error {
   return new (isMachine ? StoreReadError : StoreDamageError)(`record ${id} cannot be read: ${messageOf(cause)}`, {
     cause,
   });
+}
+
+/** A store has the state of keys. So its folder is private, and so is a new `storeDir` above it. */
+function makeFolder(path: string): void {
+  for (const folder of [dirname(path), path]) nodeFileSystem.makeUnsyncedDirectory(folder, 0o700);
+}
+
+/** SQLite reports the files of another user as "disk I/O error". */
+function permissionProblem(file: string): Error | null {
+  const folder = dirname(file);
+  for (const path of [folder, file, `${file}-wal`].filter((one) => existsSync(one))) {
+    try {
+      accessSync(path, constants.R_OK | constants.W_OK);
+    } catch (cause) {
+      const { uid, mode } = statSync(path);
+      const found = `${path} belongs to user ${uid} with mode ${(mode & 0o777).toString(8)}`;
+      const message = `${found}, so user ${process.geteuid?.()} may not write it: chown -R ${folder}, or delete it`;
+      return Object.assign(new Error(message, { cause }), { code: propertiesOf(cause).code });
+    }
+  }
+  return null;
 }
 
 function removeFile(path: string): void {
@@ -269,7 +290,7 @@ export class SqliteEngine implements Engine {
     if (this.#isObsolete) removeFile(this.#path);
     this.#isObsolete = false;
     const isNew = !existsSync(this.#path);
-    if (isNew) nodeFileSystem.makeUnsyncedDirectory(dirname(this.#path));
+    if (isNew) makeFolder(dirname(this.#path));
     const statements = this.#attach(
       this.#path,
       `PRAGMA store.synchronous = OFF; ${isNew ? 'PRAGMA store.auto_vacuum = INCREMENTAL;' : ''} PRAGMA store.journal_mode = WAL;
@@ -297,7 +318,7 @@ export class SqliteEngine implements Engine {
       return this.#statements;
     } catch (error) {
       if (isAttached) database.exec('DETACH store');
-      throw translate(error);
+      throw (setUp === '' ? null : permissionProblem(this.#path)) ?? translate(error);
     }
   }
 

@@ -56,7 +56,7 @@ export interface FileSystem {
    */
   makeDirectory(path: string, permissions?: number): void;
   /** The same without syncs: for a directory that a start can do without, or whose parents the caller syncs later. */
-  makeUnsyncedDirectory(path: string): void;
+  makeUnsyncedDirectory(path: string, permissions?: number): void;
 }
 
 const INLINE_BELOW_MS = 1;
@@ -190,11 +190,11 @@ function makeDirectory(path: string, permissions?: number): void {
   makeSubdirectory(path, permissions);
 }
 
-function makeUnsyncedDirectory(path: string): void {
+function makeUnsyncedDirectory(path: string, permissions?: number): void {
   const parent = dirname(path);
   if (parent === path || fs.existsSync(path)) return;
   makeParent(parent, makeUnsyncedDirectory);
-  unless(['EEXIST'], () => fs.mkdirSync(path));
+  unless(['EEXIST'], () => fs.mkdirSync(path, permissions));
 }
 
 function makeParent(path: string, make: (path: string) => void): void {

@@ -17,12 +17,15 @@ const SASL_SUPER = 'super';
 /**
  * Whether `acl` grants `permission` (bits of `Permission`, any of them) to `identities`. An empty ACL grants
  * everything.
+ *
+ * Beside the runtime's identity, `world` grants nothing. Apache ZooKeeper does not know that identity, so such a znode is closed here
+ * and open there: a data directory can move without a super user.
  */
 export function isAllowed(acl: readonly Acl[], permission: number, identities: readonly Identity[]): boolean {
   if (acl === OPEN_ACL || acl.length === 0) return true;
   for (const entry of acl) {
     if ((entry.perms & permission) === 0) continue;
-    if (isWorld(entry)) return true;
+    if (isWorld(entry) && !acl.some(({ scheme }) => scheme === RUNTIME_IDENTITY.scheme)) return true;
     if (identities.some((identity) => matches(entry, identity))) return true;
   }
   return identities.some((identity) => identity.scheme === 'super');

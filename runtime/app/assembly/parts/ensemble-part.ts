@@ -64,9 +64,9 @@ export class EnsemblePart implements Part {
     await options.whenReached?.(this.#context.signal);
     // That ends the sessions of a process that has died here.
     if (this.here !== null && existsSync(sessionsFolderOf(config.ensemble.dataDir))) await this.coordination();
-    const { plugins, topics, pipelines } = config;
-    const isPlain = this.here !== null && pipelines.length + plugins.length + Object.keys(topics).length === 0;
-    await (isPlain || options.pipelines === false ? this.ownZnodes.claimExisting() : this.ownZnodes.claim());
+    const isPlain = this.here !== null && config.pipelines.length + config.plugins.length === 0;
+    const servesOthers = options.onClaim === undefined && (isPlain || options.pipelines === false);
+    await (servesOthers ? this.ownZnodes.serveOthers() : this.ownZnodes.claim());
     await this.seed(config.znodes);
   }
 

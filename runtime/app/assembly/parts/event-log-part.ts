@@ -95,7 +95,7 @@ export class EventLogPart implements Part {
     const [{ openEventLog }, { openingMoves }] = await Promise.all([
       import('../../../events/topics.ts'),
       import('../../../events/moves.ts'),
-      ensemble.ownZnodes.claim(),
+      ensemble.ownZnodes.prepare(),
     ]);
     const znodes = clientZnodes(() => ensemble.clientForCommits());
     const moves = await openingMoves(znodes, log, signal);

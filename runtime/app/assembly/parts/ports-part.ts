@@ -75,7 +75,7 @@ export class PortsPart implements Part {
     if (port === null) return;
     const [{ openRegistryServer }] = await Promise.all([
       import('../../../events/registry/registry-server.ts'),
-      ownZnodes.claim(),
+      ownZnodes.prepare(),
     ]);
     this.registry = await openRegistryServer({ znodes, config, port, log: this.#context.log });
     if (this.#context.signal.aborted) await this.registry.close();

@@ -1,6 +1,6 @@
 /** Decides from the settings who may use the runtime's own znodes, and warns of what the settings leave open to other machines. */
 
-import { type Acl, Permission, RUNTIME_IDENTITY } from '../../../../core/ensemble/index.ts';
+import { type Acl, OPEN_ACL, Permission, RUNTIME_IDENTITY } from '../../../../core/ensemble/index.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { parseConnectString } from '../../../client/connection/connect-string.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
@@ -15,6 +15,8 @@ export interface TrustedClients {
    * certificate.
    */
   readonly own: 'login' | 'certificate' | null;
+  /** Without authentication, other processes have no way to log in. So the znodes are closed only where pipelines run. */
+  readonly isAuthenticated: boolean;
 }
 
 export interface Exposure {
@@ -29,23 +31,27 @@ const ANONYMOUS_SCHEMES = ['ensemble', 'ip'];
 export const OPEN_CONNECTION =
   "the runtime's znodes are open: any client of that ensemble can change offsets and the stored configuration, and so make this process load any module on its machine";
 
-/** @returns null if no authentication is configured, or ACLs are not checked */
+/** @returns null if ACLs are not checked, or an external ensemble cannot tell this process from others */
 export function trustedClientsOf(config: EnsembleConfig): TrustedClients | null {
   if (config.connect === null) {
-    const acl = [{ perms: Permission.all, ...RUNTIME_IDENTITY }];
-    return hasAuthentication(config) && !config.skipAcl ? { acl, own: null } : null;
+    if (config.skipAcl) return null;
+    const isAuthenticated = hasAuthentication(config);
+    // Only Apache ZooKeeper honours `world` in such an ACL.
+    const acl = [...(isAuthenticated ? [] : OPEN_ACL), { perms: Permission.all, ...RUNTIME_IDENTITY }];
+    return { acl, own: null, isAuthenticated };
   }
   const acl = config.connectTrusted.map((identity) => {
     const [scheme = '', ...id] = identity.split(':');
     return { perms: Permission.all, scheme, id: id.join(':') };
   });
   if (Object.keys(config.connectAuth ?? {}).some((scheme) => !ANONYMOUS_SCHEMES.includes(scheme)))
-    return { acl, own: 'login' };
-  return config.connectTls && (config.tlsCertFile ?? config.tlsKeyStore) !== null ? { acl, own: 'certificate' } : null;
+    return { acl, own: 'login', isAuthenticated: true };
+  const hasCertificate = config.connectTls && (config.tlsCertFile ?? config.tlsKeyStore) !== null;
+  return hasCertificate ? { acl, own: 'certificate', isAuthenticated: true } : null;
 }
 
 export function exposuresOf(config: EnsembleConfig): readonly Exposure[] {
-  const isClosed = trustedClientsOf(config) !== null;
+  const isClosed = trustedClientsOf(config)?.isAuthenticated === true;
   if (config.connect !== null) {
     if (isClosed || hostsOf(config.connect).every(isLoopback)) return [];
     return [{ key: 'ensemble.connectAuth', message: `without connectAuth, ${OPEN_CONNECTION}` }];
@@ -57,7 +63,7 @@ export function exposuresOf(config: EnsembleConfig): readonly Exposure[] {
     const [key, cause, advice] = config.skipAcl
       ? ['ensemble.skipAcl', 'skipAcl is on', 'turn it off']
       : ['ensemble.host', 'no authentication is configured', 'set saslUsers or superDigest, or listen on 127.0.0.1'];
-    const allowed = 'change topics, offsets and stored configurations, whose modules a rollback loads';
+    const allowed = 'read and change your znodes, and those of the processes that connect to it';
     found.push({
       key,
       message: `${cause}, so any ZooKeeper client that reaches ${client.host} can ${allowed}: ${advice}`,

@@ -1,5 +1,10 @@
 /**
- * Keeps `/threadkeeper` for the runtime and the super user, where authentication is configured.
+ * Keeps `/threadkeeper` for the runtime and the super user.
+ *
+ * | authentication | closed | stored configurations |
+ * |---|---|---|
+ * | configured | always | trusted after the seal |
+ * | none | where the ensemble's own process runs pipelines, except for the last good values | all trusted |
  *
  * New znodes get the trusted ACL from the client. `claim` gives it to the existing ones, parents first, so that nobody can add a child
  * behind its back. An ACL does not tell who wrote the data before, and a stored configuration names code to load. So `claim` leaves a
@@ -8,12 +13,13 @@
  * So each start reads these ACLs, and a rollback cannot go back beyond the seal.
  */
 
-import { type Acl, Permission } from '../../../../core/ensemble/index.ts';
+import { type Acl, OPEN_ACL, Permission } from '../../../../core/ensemble/index.ts';
 import { ConfigError, isOutcome } from '../../../../core/kit/errors.ts';
 import type { Client } from '../../../client/client.ts';
-import { deleteSubtree } from '../../../client/requests/subtree.ts';
+import { deleteSubtree, listPaths, readSubtree } from '../../../client/requests/subtree.ts';
 import { unlessAbsent, unlessExists } from '../../../client/requests/unless-absent.ts';
 import { SYSTEM_SEAMS } from '../../../events/shared/seams.ts';
+import { RECORDS_PATH } from '../../../events/shared/values/kept-texts.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { isRetryable, retry } from '../../../kit/retry.ts';
@@ -45,20 +51,19 @@ export class OwnZnodes {
   constructor(options: OwnZnodesOptions) {
     const { trusted } = options;
     this.#options = options;
-    this.#acl = trusted === null ? null : [...(trusted.own === null ? [] : [CREATOR]), ...trusted.acl];
+    this.#acl = trusted?.isAuthenticated ? [...(trusted.own === null ? [] : [CREATOR]), ...trusted.acl] : null;
   }
 
   /** The ACL for a new znode, or undefined for the default. */
   aclOf(path: string): readonly Acl[] | undefined {
-    return this.#acl !== null && isWithin(ROOT, path) ? this.#acl : undefined;
+    return this.#acl !== null && this.#covers(path) ? this.#acl : undefined;
   }
 
   /**
-   * Call it before using the znodes. It runs once, and waits through outages.
+   * Call it before running pipelines. It runs once, and waits through outages.
    * @throws ConfigError if another identity owns one of them
    */
   claim(): Promise<void> {
-    if (this.#acl === null) return Promise.resolve();
     this.#claim ??= this.#patiently((client) => this.#close(client)).catch((error: unknown) => {
       this.#claim = null;
       throw explained(error);
@@ -66,9 +71,17 @@ export class OwnZnodes {
     return this.#claim;
   }
 
+  /** Call it before any other use of the znodes, as by the event log. */
+  async prepare(): Promise<void> {
+    await (this.#options.trusted?.isAuthenticated ? this.claim() : this.#claim);
+  }
+
   /** For a plain ensemble, which creates no znodes of its own and must start even if other clients use those paths. */
-  async claimExisting(): Promise<void> {
-    if (this.#acl === null || (await this.#patiently((client) => client.exists(ROOT))) === null) return;
+  async serveOthers(): Promise<void> {
+    const { trusted } = this.#options;
+    if (trusted === null) return await this.claim();
+    if ((await this.#patiently((client) => client.exists(ROOT))) === null) return;
+    if (!trusted.isAuthenticated) return await this.#patiently((client) => openTree(client, trusted.acl));
     await this.claim().catch((error: unknown) => {
       if (!(error instanceof ConfigError)) throw error;
       this.#options.log('error', error.message);
@@ -80,19 +93,25 @@ export class OwnZnodes {
     return await this.#patiently(async (client) => {
       const found = await unlessAbsent(client.getData(path));
       const trusted = this.#acl;
-      if (found === null || trusted === null) return found?.data ?? null;
+      if (found === null || trusted === null || !this.#options.trusted?.isAuthenticated) return found?.data ?? null;
       const [now, seal] = await Promise.all([unlessAbsent(client.getAcl(path)), client.exists(SEAL)]);
       const isClosed = now !== null && isSubset(now.acl, trusted);
       return this.#claim !== null && isClosed && seal !== null && found.stat.mzxid > seal.czxid ? found.data : null;
     });
   }
 
+  /** Every client that writes a znode keeps its last good value, and without authentication none of them could log in. */
+  #covers(path: string): boolean {
+    return isWithin(ROOT, path) && (this.#options.trusted?.isAuthenticated === true || !isWithin(RECORDS_PATH, path));
+  }
+
   async #close(client: Client): Promise<void> {
     const acl = await this.#closeRoot(client);
     this.#acl = acl;
     if (acl === null) return;
-    const changed = await closeTree(client, acl);
+    const changed = await closeTree(client, acl, (path) => this.#covers(path));
     if (changed > 0) this.#options.log('info', `closed ${changed} znodes of ${ROOT} to all but the runtime`);
+    if (!this.#covers(RECORDS_PATH)) return await createIfAbsent(client, RECORDS_PATH, OPEN_ACL);
     const parent = await unlessAbsent(client.getAcl(SEAL_PARENT));
     if (parent !== null && parent.stat.aversion !== 0) await removeSeal(client);
     for (const path of [SEAL_PARENT, SEAL]) await createIfAbsent(client, path, acl);
@@ -101,7 +120,8 @@ export class OwnZnodes {
   /** @returns the trusted ACL as the servers store it; null if they give this process no identity */
   async #closeRoot(client: Client): Promise<readonly Acl[] | null> {
     const { trusted, log } = this.#options;
-    if (trusted === null) return null;
+    // Without a login, a process can only find out whether the znodes are closed to it.
+    if (trusted === null) return await unlessAbsent(client.getAcl(ROOT)).then(() => null);
     if (trusted.own === null) return await createIfAbsent(client, ROOT, trusted.acl).then(() => trusted.acl);
     const asked = [CREATOR, ...trusted.acl];
     try {
@@ -126,7 +146,7 @@ export class OwnZnodes {
 }
 
 /** @returns how many znodes had another ACL */
-async function closeTree(client: Client, acl: readonly Acl[]): Promise<number> {
+async function closeTree(client: Client, acl: readonly Acl[], covers: (path: string) => boolean): Promise<number> {
   let changed = 0;
   let unsealed: Promise<void> | null = null;
   const close = async (path: string): Promise<readonly string[]> => {
@@ -139,7 +159,7 @@ async function closeTree(client: Client, acl: readonly Acl[]): Promise<number> {
       changed += 1;
     }
     if (stat.numChildren === 0) return [];
-    return (await client.getChildren(path)).children.map((name) => `${path}/${name}`);
+    return (await client.getChildren(path)).children.map((name) => `${path}/${name}`).filter(covers);
   };
   const waiting = [ROOT];
   while (waiting.length > 0) {
@@ -147,6 +167,18 @@ async function closeTree(client: Client, acl: readonly Acl[]): Promise<number> {
     for (const child of children.flatMap((paths) => paths ?? [])) waiting.push(child);
   }
   return changed;
+}
+
+/** Undoes what a process without authentication has closed. The root comes last, because it shows whether anything is left. */
+async function openTree(client: Client, closed: readonly Acl[]): Promise<void> {
+  const found = await client.getAcl(ROOT).catch((error: unknown) => {
+    if (!isOutcome(error, 'NO_AUTH', 'NO_NODE')) throw error;
+  });
+  if (found === undefined || !isSubset(closed, found.acl)) return;
+  const paths = listPaths(await readSubtree(client, ROOT), ROOT).slice(1);
+  while (paths.length > 0)
+    await Promise.all(paths.splice(-WINDOW).map((path) => unlessAbsent(client.setAcl(path, OPEN_ACL))));
+  await client.setAcl(ROOT, OPEN_ACL);
 }
 
 async function removeSeal(client: Client): Promise<void> {
@@ -173,8 +205,11 @@ function explained(error: unknown): unknown {
     return new ConfigError([{ origin, key: 'ensemble.connectAuth', expected, found: 'that they refuse one' }]);
   }
   if (!isOutcome(error, 'NO_AUTH', 'NO_CHILDREN_FOR_EPHEMERALS')) return error;
-  const advice =
-    'as the super user, delete that znode or set its ACL; processes with different identities list each other in connectTrusted';
+  const advice = [
+    'if that ensemble is a Threadkeeper that runs pipelines, start it with --no-pipelines',
+    'otherwise, as the super user, delete that znode or set its ACL',
+    'processes with different identities list each other in connectTrusted',
+  ].join('; ');
   const found = `${error.message}: ${advice}`;
   return new ConfigError([{ origin, key: ROOT, expected: 'znodes that this process may administer', found }]);
 }

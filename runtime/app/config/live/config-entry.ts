@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
-import { fillIn, HIDDEN, type Path, redact, textOf } from '../../../../core/events/plan/redaction.ts';
+import { fillIn, HIDDEN, type Path, type Redacted, redact, textOf } from '../../../../core/events/plan/redaction.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { LoadedConfig } from '../load.ts';
@@ -33,10 +33,12 @@ export interface ConfigEntry {
   readonly hidden: readonly Path[];
   /** Checksums of the omitted URLs and headers. Absent if nothing was omitted. */
   readonly checksums?: Readonly<Record<string, number>>;
+  /** @internal The runtime has written the znode again, but anybody could have written the entry before that. */
+  readonly isUntrusted?: true;
 }
 
 /** An entry in the history of configurations, without the configuration itself. */
-export type EntryHead = Omit<ConfigEntry, 'config' | 'hidden' | 'checksums'>;
+export type EntryHead = Omit<ConfigEntry, 'config' | 'hidden' | 'checksums' | 'isUntrusted'>;
 
 /** The comments of the entries that come with a process's code. */
 export const DEPLOY_COMMENTS = { start: 'start', reload: 'hot reload' } as const;
@@ -67,8 +69,28 @@ export function isEntryOf(entry: ConfigEntry, sections: ConfigSections): boolean
   return storedPart(sections, entry.hidden).digest === entry.digest;
 }
 
+/** @returns the entry without the secrets that it still has, or null if it has none */
+export function scrubbed(entry: ConfigEntry, declared: DeclaredSecrets): ConfigEntry | null {
+  const { value, hidden, checksums } = redact(entry.config, secretsIn(entry.config, declared));
+  const known = new Set(entry.hidden.map(textOf));
+  const added = hidden.filter((path) => !known.has(textOf(path)));
+  if (added.length === 0) return null;
+  const addedChecksums = Object.entries(checksums).filter(([path]) => !known.has(path));
+  return {
+    ...entry,
+    ...withDigest({
+      value,
+      hidden: [...entry.hidden, ...added],
+      checksums: { ...entry.checksums, ...Object.fromEntries(addedChecksums) },
+    }),
+  };
+}
+
 function storedPart(sections: ConfigSections, secrets: readonly Path[]): StoredPart {
-  const { value: config, hidden, checksums } = redact(recordable(sections), secrets);
+  return withDigest(redact(recordable(sections), secrets));
+}
+
+function withDigest({ value: config, hidden, checksums }: Required<Redacted>): StoredPart {
   const hash = createHash('sha256').update(canonicalJson(config));
   if (Object.keys(checksums).length === 0) return { config, hidden, digest: hash.digest('hex') };
   return { config, hidden, checksums, digest: hash.update(canonicalJson(checksums)).digest('hex') };
@@ -116,7 +138,7 @@ export function encodeEntry(entry: ConfigEntry): Uint8Array {
 /** @throws Error for invalid data */
 export function parseEntry(path: string, data: Uint8Array): ConfigEntry {
   const fields = propertiesOf(parseJson(path, data));
-  const { number, time, author, comment, digest, config, hidden, checksums } = fields;
+  const { number, time, author, comment, digest, config, hidden, checksums, isUntrusted } = fields;
   const isEntry =
     typeof number === 'number' &&
     Number.isSafeInteger(number) &&
@@ -126,7 +148,7 @@ export function parseEntry(path: string, data: Uint8Array): ConfigEntry {
   if (!isEntry)
     throw new Error(`${path} does not contain an applied configuration: delete the znode to start a new history`);
   // The checks above cover every field.
-  const entry = { number, time, author, comment, digest, config, hidden };
+  const entry = { number, time, author, comment, digest, config, hidden, ...(isUntrusted === true && { isUntrusted }) };
   return (checksums === undefined ? entry : { ...entry, checksums: { ...propertiesOf(checksums) } }) as ConfigEntry;
 }
 

@@ -6,9 +6,10 @@
  * ConfigConflictError. Numbers have no gaps.
  */
 
+import type { DeclaredSecrets } from '../../../../core/events/plan/declared-secrets.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import { type ConfigEntry, type EntryHead, encodeEntry, parseEntry } from './config-entry.ts';
+import { type ConfigEntry, type EntryHead, encodeEntry, parseEntry, scrubbed } from './config-entry.ts';
 
 export const APPLIED_PATH = '/threadkeeper/config/applied';
 export const HISTORY_PATH = '/threadkeeper/config/history';
@@ -65,7 +66,13 @@ export class ConfigHistory {
 
   /** Newest first. */
   async list(): Promise<readonly EntryHead[]> {
-    return (await this.entries()).map(({ config: _, hidden: __, checksums: ___, ...head }) => head);
+    return (await this.entries()).map(({ number, time, author, comment, digest }) => ({
+      number,
+      time,
+      author,
+      comment,
+      digest,
+    }));
   }
 
   /** Newest first. */
@@ -101,6 +108,28 @@ export class ConfigHistory {
     throw new ConfigConflictError(winner.entry?.number ?? winner.next, 'was applied meanwhile');
   }
 
+  /**
+   * Removes the secrets that were not known as such when an entry was stored.
+   * @param isTrusted  whether only the runtime could have written that znode. Writing it again must not make it so
+   * @returns the numbers of the entries that had any
+   */
+  async scrub(declared: DeclaredSecrets, isTrusted: (path: string) => Promise<boolean>): Promise<readonly number[]> {
+    const paths = [...(await this.numbers()).map(pathOf), APPLIED_PATH];
+    const found = await Promise.all(paths.map((path) => this.#znodes.read(path)));
+    const numbers = new Set<number>();
+    for (const [index, path] of paths.entries()) {
+      const { data, version } = found[index] ?? { data: new Uint8Array(0), version: 0 };
+      const stored = entryIn(path, data);
+      const entry = stored && scrubbed(stored, declared);
+      if (entry === null) continue;
+      const clean = encodeEntry((await isTrusted(path)) ? entry : { ...entry, isUntrusted: true });
+      // A conflict means that another process has replaced it.
+      await this.#znodes.commit([{ type: 'set', path, data: clean, version }]);
+      numbers.add(entry.number);
+    }
+    return [...numbers];
+  }
+
   /** Ascending. */
   async numbers(): Promise<readonly number[]> {
     const names = await this.#znodes.children(HISTORY_PATH);
@@ -108,6 +137,15 @@ export class ConfigHistory {
       .filter((name) => /^\d{1,15}$/.test(name))
       .map(Number)
       .sort((a, b) => a - b);
+  }
+}
+
+/** Null for a damaged one, which is reported where it is needed. */
+function entryIn(path: string, data: Uint8Array): ConfigEntry | null {
+  try {
+    return parseEntry(path, data);
+  } catch {
+    return null;
   }
 }
 

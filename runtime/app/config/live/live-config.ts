@@ -20,7 +20,6 @@ import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/de
 import type { Plan } from '../../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../../core/events/plan/redaction.ts';
 import { asError, ConfigError } from '../../../../core/kit/errors.ts';
-import { warnOfSecrets, withoutSecrets } from '../../../compat/app/old-history.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import { wallMs } from '../../../kit/clock.ts';
@@ -173,7 +172,7 @@ export class LiveConfig {
 
   /** Returns an applied configuration, without its secrets. @throws RangeError if the number is not in the history */
   async entry(number: number): Promise<ConfigEntry> {
-    return withoutSecrets(await this.#history.entry(number), this.#secrets);
+    return await this.#history.entry(number);
   }
 
   /** Also by `use` as it is written, which may have variables. */
@@ -257,12 +256,11 @@ export class LiveConfig {
     const { log, loaded, isShared, own } = this.#options;
     const origin = loaded.file ?? 'the configuration of the program';
     try {
+      await this.#scrubHistory();
       const last = await this.#history.applied();
       this.#next = last.next;
       const { digest } = entryOf(this.#sections, this.#secrets);
-      if (last.entry !== null && last.entry.digest !== digest)
-        await warnOfSecrets(this.#history, this.#secrets, this.#options.log);
-      if (last.entry !== null && (await own.readTrusted(APPLIED_PATH)) === null) {
+      if (last.entry !== null && (last.entry.isUntrusted || (await own.readTrusted(APPLIED_PATH)) === null)) {
         await own.claim();
         await this.#append(this.#sections, last, { comment: DEPLOY_COMMENTS.start });
         log('warn', `${untrusted(last.entry.number)}; ${origin} runs as number ${last.next}`);
@@ -289,6 +287,14 @@ export class LiveConfig {
       if (isShared && error instanceof ConfigConflictError) return;
       log('warn', `the configuration was not recorded: ${String(error)}`);
     }
+  }
+
+  async #scrubHistory(): Promise<void> {
+    const { own, log } = this.#options;
+    const numbers = await this.#history.scrub(this.#secrets, async (path) => (await own.readTrusted(path)) !== null);
+    if (numbers.length === 0) return;
+    const advice = 'change those passwords and tokens, because old transaction logs and backups still have them';
+    log('warn', `removed secrets from the stored configurations ${numbers.join(', ')}: ${advice}`);
   }
 
   /** The entries that a start must not bring back. An app that starts with those of an earlier deploy has been rolled back. */
@@ -435,8 +441,9 @@ export class LiveConfig {
 
   async #trusted(path: string, number: number): Promise<ConfigEntry> {
     const data = await this.#options.own.readTrusted(path);
-    if (data === null) throw new Error(`${untrusted(number)}: apply a file instead`);
-    return parseEntry(path, data);
+    const entry = data === null ? null : parseEntry(path, data);
+    if (entry === null || entry.isUntrusted) throw new Error(`${untrusted(number)}: apply a file instead`);
+    return entry;
   }
 
   async #wantedBy(entry: ConfigEntry, others: readonly ConfigSections[] = []): Promise<CandidateConfig> {

@@ -1,25 +1,21 @@
 /**
  * The commands `snapshot`, which takes a snapshot and sends it, and `restore`, which is refused (ZooKeeper 3.9).
  *
- * The client authenticates by the header `Authorization: <scheme> <auth>`, and needs all permissions on `/`. Each
+ * The client authenticates by the header `Authorization: <scheme> <auth>`, and must be the super user. ZooKeeper asks only for all
+ * permissions on `/`, which any made-up login has by default, although a snapshot also has the znodes that ACLs hide. Each
  * server takes one such snapshot per `adminSnapshotIntervalMs` at most.
  */
 
 import { statSync } from 'node:fs';
 import { digestId, equalSecrets } from '../../../../core/ensemble/auth/hash.ts';
-import { Permission } from '../../../../core/ensemble/jute/acl.ts';
-import type { Identity } from '../../../../core/ensemble/jute/quorum.ts';
-import { isAllowed } from '../../../../core/ensemble/server/access/authorize.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { formatZxid, type Zxid } from '../../../../core/kit/zxid.ts';
 import { nodeFileSystem } from '../../../kit/files/file-system.ts';
-import { type AuthSettings, hash } from '../../security/auth-policy.ts';
+import { hash } from '../../security/auth-policy.ts';
 import { listFiles } from '../../storage/file-names.ts';
 import { snapshotOf } from '../../storage/memory-storage.ts';
 import type { ReplicaView } from '../replica-view.ts';
 import type { AdminCommand, CommandAnswer, CommandContent, CommandRequest } from './commands.ts';
-
-const ALL_PERMISSIONS = [Permission.read, Permission.write, Permission.create, Permission.delete, Permission.admin];
 
 /** When each server last took a snapshot for this command, by the monotonic clock. */
 const lastTakenMs = new WeakMap<object, number>();
@@ -71,14 +67,14 @@ async function contentOfSnapshot(view: ReplicaView): Promise<SnapshotContent> {
 }
 
 /** 401 without valid authentication, 403 without permission. */
-function refusalOf(view: ReplicaView, authorization: string | null): CommandAnswer | null {
-  const identities = identify(authorization, view.settings.auth);
-  if (identities === null) return failed(401, 'Authentication is required: Authorization: digest user:password');
-  if (view.settings.skipAcl) return null;
-  const { tree } = view.replica;
-  const acl = tree.acl(tree.find('/'));
-  if (ALL_PERMISSIONS.every((permission) => isAllowed(acl, permission, identities))) return null;
-  return failed(403, 'Not authorized: all permissions on / are required');
+function refusalOf({ settings }: ReplicaView, authorization: string | null): CommandAnswer | null {
+  const [scheme, auth] = (authorization ?? '').trim().split(/\s+/);
+  const { digestAlgorithm, superDigest } = settings.auth;
+  if (scheme !== 'digest' || auth === undefined || digestAlgorithm === null)
+    return failed(401, 'Authentication is required: Authorization: digest user:password');
+  const id = digestId(Buffer.from(auth, 'utf8'), hash, digestAlgorithm);
+  if (superDigest !== null && equalSecrets(id, superDigest)) return null;
+  return failed(403, 'Not authorized: only the super user may take a snapshot. Set superDigest, and log in with it');
 }
 
 function limit({ replica, clock, settings }: ReplicaView): CommandAnswer | null {
@@ -92,19 +88,4 @@ function limit({ replica, clock, settings }: ReplicaView): CommandAnswer | null 
 
 function failed(status: number, error: string): CommandAnswer {
   return { members: {}, error, status };
-}
-
-/** @returns the identities that the header `Authorization` proves; null without one, or for an unknown scheme */
-function identify(authorization: string | null, settings: AuthSettings): readonly Identity[] | null {
-  const [scheme, auth] = (authorization ?? '').trim().split(/\s+/);
-  const { digestAlgorithm, superDigest } = settings;
-  if (scheme !== 'digest' || auth === undefined || digestAlgorithm === null) return null;
-  const id = digestId(Buffer.from(auth, 'utf8'), hash, digestAlgorithm);
-  const isSuper = superDigest !== null && equalSecrets(id, superDigest);
-  return isSuper
-    ? [
-        { scheme: 'super', id: '' },
-        { scheme, id },
-      ]
-    : [{ scheme, id }];
 }

@@ -12,6 +12,8 @@ t('secret keys and URLs with passwords are hidden; paths of files with secrets a
     ['accessToken', 'x'],
     ['url', 'postgres://me:pw@db/x'],
     ['/config/secret', 'x'],
+    ['dsn', 'Server=db;User Id=shop;Password=x'],
+    ['target', 'host=db password=x'],
   ];
   for (const [name, value] of secrets) assert.ok(isSecret(name, value), name);
   const open: readonly (readonly [string, unknown])[] = [
@@ -24,6 +26,14 @@ t('secret keys and URLs with passwords are hidden; paths of files with secrets a
     ['key', 'data.id'],
   ];
   for (const [name, value] of open) assert.not.ok(isSecret(name, value), name);
+});
+
+t("of a driver's connection, only the address is stored, and a rollback does not swap the rest", () => {
+  const withKey = (key: string) => ({ options: { connection: { host: 'db', port: 5432, ssl: { key } } } });
+  const stored = redact(withKey('first'));
+  assert.equal(stored.value, withKey('(hidden)'));
+  assert.equal(fillIn(stored, withKey('second'), [withKey('first')]).value, withKey('first'));
+  assert.equal(fillIn(stored, withKey('second')).missing, [['options', 'connection', 'ssl', 'key']]);
 });
 
 t('the stored text contains no secrets, and lists the place of each', () => {
