@@ -1,35 +1,38 @@
-/** Up to release 0.1.2, a definition's `keep` was the pipeline `<name>.handler`, with a topic of that name. Both names stay valid. */
+/**
+ * Up to release 0.1.2, a definition's `keep` was the pipeline `<name>.handler`, with a topic of that name. Up to release 0.1.4, that topic
+ * still got a copy of each value if something read it. Stored data may have both.
+ */
 
-import { handlerPipelineOf } from '../events/plan/config-shape.ts';
+import { handlerPipelineOf, inputsOf, type PipelineShape } from '../events/plan/config-shape.ts';
 import { definedSteps } from '../events/plan/outline.ts';
-
-interface Named {
-  readonly name: string;
-  readonly storedName?: string;
-  readonly formerNames?: readonly string[];
-}
 
 /** Only a `keep` without a name was such a pipeline. */
 export function hasKeep(pipeline: unknown): boolean {
   return definedSteps(pipeline)?.some((line) => /^keep(-\d+)?( \(|$)/.test(line)) === true;
 }
 
-/** The definition whose `keep` had this name. */
-export function definitionOfKeep<Pipeline extends Named>(
-  all: readonly Pipeline[],
-  name: unknown,
-): Pipeline | undefined {
-  if (typeof name !== 'string' || !name.endsWith(handlerPipelineOf(''))) return undefined;
-  const isNamed = (one: Pipeline) => [one.name, ...(one.formerNames ?? [])].map(handlerPipelineOf).includes(name);
-  return all.some((one) => one.name === name) ? undefined : all.find((one) => isNamed(one) && hasKeep(one));
+export interface FormerTopic {
+  readonly topic: string;
+  /** What its readers can read now. */
+  readonly instead: string;
 }
 
-/** They exist only if something reads them. */
-export function keepTopicsOf(all: readonly Named[]): readonly string[] {
-  return all.filter(hasKeep).map(({ name, storedName = name }) => handlerPipelineOf(storedName));
+export function formerTopicsOf(pipeline: PipelineShape): readonly FormerTopic[] {
+  const { name, storedName = name } = pipeline;
+  const instead = `a topic that ${name} writes with to() beside its keep()`;
+  return hasKeep(pipeline) ? [{ topic: handlerPipelineOf(storedName), instead }] : [];
 }
 
-/** The old name for a process that has these pipelines; undefined if it has no such definition. */
-export function keepNameAmong(pipelines: readonly string[], name: string): string | undefined {
-  return pipelines.map(handlerPipelineOf).find((one) => one === name);
+/** A problem for each such topic that the pipeline reads, because it would wait there for ever. */
+export function formerTopicProblems(reader: PipelineShape, all: readonly PipelineShape[]) {
+  const read = [reader.topic, ...inputsOf(reader)];
+  return all
+    .filter((one) => one !== reader)
+    .flatMap(formerTopicsOf)
+    .filter(({ topic }) => read.includes(topic))
+    .map(({ topic, instead }) => ({
+      key: topic === reader.topic ? 'topic' : 'generator',
+      expected: `another topic, because a definition stores nothing in this one since release 0.2. Read ${instead}`,
+      found: topic,
+    }));
 }

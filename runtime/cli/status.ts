@@ -16,7 +16,7 @@ import {
 } from '../app/services/health/combined-flows.ts';
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
 import { combineStreams, type Stream } from '../app/services/health/stream-flows.ts';
-import { currentStatus, foldKeepers, UNKNOWN_WORK } from '../compat/app/status.ts';
+import { currentStatus, UNKNOWN_WORK } from '../compat/app/status.ts';
 import type { MemoryStatus, PipelineStatus, TopicStatus } from '../pipelines/base/pipeline-status.ts';
 import { formatTable } from './base/printing.ts';
 import { mebibytes } from './base/progress.ts';
@@ -66,8 +66,8 @@ export function withoutFindings(lines: readonly string[], { findings }: CurrentS
   return lines.filter((line) => !problems.has(line));
 }
 
-export function flowsOf({ pipelines, processes, findings }: CurrentStatus): readonly Flow[] {
-  return foldKeepers(processes.length === 0 ? pipelines.pipelines.map(alone) : inAll(processes), findings);
+export function flowsOf({ pipelines, processes }: CurrentStatus): readonly Flow[] {
+  return processes.length === 0 ? pipelines.pipelines.map(alone) : inAll(processes);
 }
 
 export function formatDuplicates(topics: readonly TopicStatus[]): readonly string[] {

@@ -41,11 +41,8 @@ import type { SetStateOptions } from '../../core/events/state/set-state.ts';
 import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
-import { KeysWithKeepNames, StatusesWithKeepNames } from '../compat/pipelines/keep-calls.ts';
-import { eraseWithKeepNames } from '../compat/pipelines/keep-erase.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
-import { observeLater } from '../kit/observe-later.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
 import type { GeneratorLease } from './base/config/sharing.ts';
@@ -65,9 +62,9 @@ import { sourceWaits } from './lifecycle/make-pipeline.ts';
 import { needsChangeLog } from './lifecycle/open-topics.ts';
 import type { MapIndex, PauseOptions } from './lifecycle/pauses.ts';
 import { type RunningOptions, RunningPipelines } from './lifecycle/running-pipelines.ts';
-import type { Statuses } from './lifecycle/statuses.ts';
+import { Statuses } from './lifecycle/statuses.ts';
 import { windDown } from './lifecycle/wind-down.ts';
-import type { KeyOperations } from './operations/keys/key-operations.ts';
+import { KeyOperations } from './operations/keys/key-operations.ts';
 import type { TimelineOptions } from './operations/keys/timelines.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
@@ -131,8 +128,8 @@ export class Pipelines {
     );
     this.lifecycle = new Lifecycle(this.#running);
     this.maintenance = new Maintenance(this.#running, this.lifecycle, options);
-    this.keys = new KeysWithKeepNames(this.#running);
-    this.statuses = new StatusesWithKeepNames(this.#running, () => this.maintenance.untilRecalled());
+    this.keys = new KeyOperations(this.#running);
+    this.statuses = new Statuses(this.#running, () => this.maintenance.untilRecalled());
     this.#options = options;
   }
 
@@ -177,18 +174,12 @@ export class Pipelines {
    * @throws RangeError for an unknown topic
    */
   events(topic: string): Observable<CloudEvent> {
-    return this.#observe(topic, observeFeed);
+    return observeFeed(this.#running.services.topics.named(topic).feed);
   }
 
   /** @internal Like `events`, for a subscriber in another process or thread. */
   eventsWithPositions(topic: string, onPosition: (position: string) => void): Observable<CloudEvent> {
-    return this.#observe(topic, (feed) => observeWithPositions(feed, onPosition));
-  }
-
-  #observe(topic: string, observe: (feed: Topic['feed']) => Observable<CloudEvent>): Observable<CloudEvent> {
-    const { topics, keepTopics } = this.#running.services;
-    const [opening, follow] = [keepTopics.demand(topic), () => observe(topics.named(topic).feed)];
-    return opening === null ? follow() : observeLater(() => opening, follow);
+    return observeWithPositions(this.#running.services.topics.named(topic).feed, onPosition);
   }
 
   /**
@@ -360,7 +351,7 @@ export class Pipelines {
 
   /** See `Runtime.erase`. Erases and reloads run one after the other. */
   erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
-    return eraseWithKeepNames(this, keys, options, (rest) => this.maintenance.erase(keys, rest));
+    return this.maintenance.erase(keys, options);
   }
 
   /** @internal Null if the pipeline has no topic for dead letters yet. */
@@ -394,9 +385,8 @@ export class Pipelines {
 
   /** @internal For a consumer group. A definition stores the topics of its old parts only on demand. */
   async demand(name: string): Promise<void> {
-    const { topics, keepTopics } = this.#running.services;
-    const topic = topics.get(name);
-    await (topic instanceof InputsTopic ? topic.inputs.copy.demand() : keepTopics.demand(name));
+    const topic = this.#running.services.topics.get(name);
+    if (topic instanceof InputsTopic) await topic.inputs.copy.demand();
   }
 
   /** @internal Whether the topic only stands for the inputs of a definition. */

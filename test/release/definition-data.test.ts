@@ -62,15 +62,6 @@ async function assertContinues(dataDir: string, settings: ShopSettings = {}): Pr
   await runtime.close();
 }
 
-/** What the group `audit` gets from the topic of `keep`, up to this amount. */
-async function readUntil(runtime: Runtime, last: number): Promise<ReadonlySet<unknown>> {
-  const amounts = new Set<unknown>();
-  const consumer = await runtime.consumer('last.handler', { group: 'audit' });
-  for await (const { event } of consumer) if (amounts.add(event.data).has(last)) break;
-  await consumer.close();
-  return amounts;
-}
-
 t(
   'values, entries, ranks, deletions, backlogs, waiting events, dead letters, the timeline and pauses continue',
   async () => {
@@ -94,7 +85,7 @@ t(
       findings.filter(({ code }) => code === 'left-behind'),
       [],
     );
-    await eventually(async () => (await runtime.deadLetters('last.handler')).length === 1);
+    await eventually(async () => (await runtime.deadLetters('last')).length === 1);
     assert.match(lines.join('\n'), 'the pause of last.handler no longer stops its values');
     await runtime.stop();
     await assertContinues(dataDir);
@@ -119,18 +110,12 @@ t('and from a backup of that release', async () => {
   await assertContinues(restored);
 });
 
-t('a waiting value that is too large becomes a dead letter, and a topic that a group reads stays in use', async () => {
+t('a waiting value that is too large becomes a dead letter', async () => {
   const dataDir = mkdtempSync(join(directory.path, 'data'));
   await writeOldData(OLD, dataDir, [saleOf('huge', 1, { region: 'huge', amount: 'x'.repeat(300_000) as never })]);
-  const old = await openShop(OLD, dataDir);
-  await readUntil(old, 0);
-  await old.stop();
-
   const runtime = await upgraded(dataDir);
   const { letters } = await outcomeOf(runtime);
   assert.equal(letters, ['broken', 'huge']);
-  const amounts = await readUntil(runtime, 348);
-  assert.equal([amounts.has(150), amounts.has(250)], [true, true]);
 });
 
 t('a setState that still waits in its key keeps its entries too', async () => {

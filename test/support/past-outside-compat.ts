@@ -25,7 +25,6 @@ const BY_REASON = {
     'runtime/app/data/directory/folder.ts',
   ],
   'it reads a record of 0.1.2 in place, beside the form that has replaced it': [
-    'core/events/timeline/entry.ts',
     'plugins/streams/letters.ts',
     'plugins/streams/steps/join.ts',
     'plugins/streams/steps/waiting.ts',

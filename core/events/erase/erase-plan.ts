@@ -1,6 +1,6 @@
 /** What an erase is asked, which pipelines and topics that covers, and what it reports. */
 
-import { keepTopicsOf } from '../../compat/keep-names.ts';
+import { formerTopicsOf } from '../../compat/keep-names.ts';
 import { isRecord } from '../envelope/envelope.ts';
 import type { SelectedKeys } from '../envelope/key-selection.ts';
 import { handlerPipelineOf, inputsOf, isReader } from '../plan/config-shape.ts';
@@ -98,7 +98,7 @@ export function topicsToErase(
   for (const topic of [
     ...pipelines.filter(isReader).map(({ topic }) => topic),
     ...merged,
-    ...keepTopicsOf(pipelines),
+    ...pipelines.flatMap(formerTopicsOf).map(({ topic }) => topic),
     ...others,
   ])
     topics.set(topic, { type: 'events' });

@@ -50,7 +50,7 @@ export interface TimelineEvent {
 
 /** What happened to a key in one pipeline, or is happening now. */
 export interface TimelineEntry {
-  /** For a value of `keep`, it is the table, such as `site/days`, or `site.handler` for the one without a name. */
+  /** For a value of `keep`, it is the table, such as `site/days`. A `keep` without a name has that of its definition. */
   readonly pipeline: string;
   readonly key: string;
   /** When its result was committed, or when the present was read, in milliseconds since 1970. */
@@ -166,12 +166,7 @@ export function entryText(ended: Ended): string {
   return record === undefined || isCut ? head : `${head.slice(0, -1)},${record}]`;
 }
 
-/** @param keepName  what stands for the pipeline's `keep` without a name */
-export function parseEntry(
-  pipeline: string,
-  { name, text }: { name: string; text: string },
-  keepName = pipeline,
-): TimelineEntry {
+export function parseEntry(pipeline: string, { name, text }: { name: string; text: string }): TimelineEntry {
   const row: [number, EndedOutcome, number, EventRow, Details, unknown?] = JSON.parse(text);
   const [atMs, outcome, attempts, [topic, id, type, more], { table, ...details }, record] = row;
   const {
@@ -179,10 +174,8 @@ export function parseEntry(
     timers,
     labels,
   } = parseKeyRecord(record === undefined || record === null ? null : JSON.stringify(record));
-  // An entry of release 0.1.2 has no table, and names the handler's topic.
-  const isOfKeep = table === '' || topic === keepName;
   return {
-    pipeline: isOfKeep ? keepName : tableNameOf(pipeline, table ?? ''),
+    pipeline: tableNameOf(pipeline, table ?? ''),
     key: keyInName(name),
     atMs,
     event: { topic, id, type, ...more },

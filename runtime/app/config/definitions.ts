@@ -10,7 +10,7 @@ import { definedSteps, mergedTopicOf, type PipelineOutline } from '../../../core
 import type { Plugin } from '../../../core/hooks/define.ts';
 import { ConfigError, type ConfigProblem, messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { handlingWithKeep, withoutKeepHandler } from '../../compat/app/keep-settings.ts';
+import { withoutKeepHandler } from '../../compat/app/keep-settings.ts';
 import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
 import { type Environment, fillVariables } from './variables.ts';
 
@@ -47,15 +47,14 @@ export function withDefinitions(content: unknown, definitions: readonly Definiti
   return { ...content, pipelines: entries, topics: declared };
 }
 
-function entryOf({ name, use, outline }: Definition, { handling, ...settings }: Entry): Entry {
-  const { inputs, isMerged, keeps, steps } = outline;
+function entryOf({ name, use, outline }: Definition, settings: Entry): Entry {
+  const { inputs, isMerged, steps } = outline;
   return {
     ...settings,
     name,
     topic: isMerged ? mergedTopicOf(name) : inputs[0],
     ...(isMerged && { generator: { use } }),
     operators: [{ use, options: { pipelineSteps: steps } }],
-    ...(handling !== undefined && { handling: keeps ? handlingWithKeep(handling) : handling }),
   };
 }
 

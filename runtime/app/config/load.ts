@@ -7,9 +7,7 @@
 
 import { existsSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
-import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
-import { definedSteps } from '../../../core/events/plan/outline.ts';
 import { shownInProblem } from '../../../core/events/plan/redaction.ts';
 import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
@@ -121,12 +119,7 @@ export async function inspectConfig(options: LoadOptions): Promise<{
   problems.push(...ensembleProblems(ensemble, (key) => origins[key] ?? 'default'));
   const flow = completePipelines(sections, fileOrigin, problems);
   if (ensemble.connect !== null) problems.push(...eventLogProblems(flow, fileOrigin));
-  const topics = new Set([
-    ...flow.pipelines.map(({ topic }) => topic),
-    ...Object.keys(flow.topics),
-    // Not `keepTopicsOf`, whose module would load before the replicas start.
-    ...flow.pipelines.flatMap((one) => (definedSteps(one) === null ? [] : handlerPipelineOf(one.name))),
-  ]);
+  const topics = new Set([...flow.pipelines.map(({ topic }) => topic), ...Object.keys(flow.topics)]);
   const schemas = completeSchemas(sections.schemas ?? {}, topics, { origin: fileOrigin, problems });
   for (const section of LIVE_SECTIONS) {
     origins[section] = sections[section] === undefined ? 'default' : fileOrigin;

@@ -1,9 +1,8 @@
 /**
- * Commands for a definition's `<name>.merged` and `<name>.handler`, which usually store nothing. A script gets the response that it got
+ * Commands for a definition's `<name>.merged`, which usually stores nothing. A script gets the response that it got
  * while those were topics.
  */
 
-import { keepTopicsOf } from '../../../core/compat/keep-names.ts';
 import { flowOf } from '../../../core/events/plan/config-shape.ts';
 import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
 import type { GroupSummary } from '../../events/topics.ts';
@@ -12,8 +11,7 @@ import type { InputsTopic } from '../../pipelines/streams/inputs/inputs-topic.ts
 
 /** Whether it is such a topic, and nothing has asked for its events. */
 export function storesNothing(pipelines: Pipelines, topic: string): boolean {
-  if (pipelines.isUnstored(topic)) return !inputsOf(pipelines, topic).copy.isDemanded;
-  return !pipelines.hasTopic(topic) && keepTopicsOf(pipelines.declared).includes(topic);
+  return pipelines.isUnstored(topic) && !inputsOf(pipelines, topic).copy.isDemanded;
 }
 
 function inputsOf(pipelines: Pipelines, topic: string): InputsTopic['inputs'] {
@@ -41,8 +39,8 @@ export async function growsNothing(pipelines: Pipelines | null, topic: string): 
 /** Stands for the group in which the definition has read that topic. Null for any other topic. */
 export async function formerGroupOf(pipelines: Pipelines, topic: string): Promise<GroupSummary | null> {
   const merging = mergingOf(pipelines, topic);
-  if (merging === undefined && !keepTopicsOf(pipelines.declared).includes(topic)) return null;
-  const offset = merging === undefined ? 0 : await inputsOf(pipelines, topic).settled();
+  if (merging === undefined) return null;
+  const offset = await inputsOf(pipelines, topic).settled();
   const lag = (merging && (await pipelines.lag(merging.name))) ?? 0;
   const partitions = [{ partition: 0, offset, lag }];
   return {
@@ -77,8 +75,7 @@ export async function seekFormerGroup(
   const before = await formerGroupOf(pipelines, topic);
   if (before?.group !== group) return null;
   const merging = mergingOf(pipelines, topic);
-  if (merging === undefined)
-    return { ...before, warnings: ['keep is a part of its steps, so it has no events to skip or repeat'] };
+  if (merging === undefined) return null;
   if (typeof to === 'object' && 'offset' in to && to.offset > 0)
     throw new RangeError(`topic ${topic} stands for several partitions: seek to start, end or a time`);
   await pipelines.maintenance.seekAlone(() => inputsOf(pipelines, topic).seek(to));

@@ -3,7 +3,7 @@
  * `findings`, and these optional members: `signs`, `stuckGroups` and `partitions`.
  */
 
-import { NO_WORK, sumWork } from '../../../core/events/scheduling/work.ts';
+import { NO_WORK } from '../../../core/events/scheduling/work.ts';
 import { sumCounts } from '../../app/services/health/combined-flows.ts';
 import { findingsOf } from '../../app/services/health/findings.ts';
 import type { ProcessStatus } from '../../app/services/health/process-reports.ts';
@@ -32,28 +32,4 @@ function currentReport<Report extends PipelinesStatus>(sent: Report): Report {
 export function currentFlow<Flow extends PipelineStatus>(sent: Flow): Flow {
   // The first copy keeps the order of the members, which `status --json` shows.
   return { ...sent, ...ABSENT, ...sent };
-}
-
-type Foldable = Pick<PipelineStatus, 'name' | 'partOf' | 'work' | 'keys' | 'timers'>;
-
-/**
- * The JSON has an entry for the handler of a definition's `keep`, which is real only in a worker of release 0.1.2. The text shows it as a
- * part of its definition, unless it has a finding or failed work.
- */
-export function foldKeepers<Flow extends Foldable>(
-  flows: readonly Flow[],
-  findings: readonly { readonly pipeline?: string | undefined }[],
-): readonly Flow[] {
-  const keepers = flows.filter(
-    ({ name, partOf, work }) =>
-      flows.some((one) => one.name === partOf) &&
-      work.failed === 0 &&
-      findings.every(({ pipeline }) => pipeline !== name),
-  );
-  return flows.flatMap((flow) => {
-    const keeper = keepers.find(({ partOf }) => partOf === flow.name);
-    if (keeper === undefined) return keepers.includes(flow) ? [] : flow;
-    const { keys, timers, work } = keeper;
-    return { ...flow, keys, timers, work: { ...flow.work, ...sumWork([flow.work, { ...work, running: 0 }]) } };
-  });
 }

@@ -24,12 +24,9 @@ export const LETTERS_STEP: ConversionStep = {
   doing: 'the dead letters of its kept values are moved',
   isNeeded: (stored) => oldKeepEntryOf(stored) !== undefined,
   async run(conversion) {
-    const { config, services, topics, znodes } = conversion;
+    const { config, services, znodes } = conversion;
     const name = handlerPipelineOf(config.storedName);
     await moveLetters(conversion);
-    // From now on the topic is written only on demand.
-    if (await topics.hasOtherGroup({ topic: name, propagator: config.propagator.use }, name))
-      await services.keepTopics.demand(name);
     if (services.pauses.has(name))
       services.seams.log.warn(`the pause of ${name} no longer stops its values. To stop them, pause ${config.name}`);
     await znodes.removeTree(`${CATALOG_PATH}/${name}`);

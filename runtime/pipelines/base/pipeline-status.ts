@@ -241,8 +241,6 @@ export interface PipelineStatus extends SinkStatus {
   readonly eventTime?: readonly PartitionTime[];
   /** The worker threads that run its steps in this process. Absent unless it is a definition with `threads`. */
   readonly threads?: readonly ThreadStatus[];
-  /** In the entry `<name>.handler` of a definition with `keep`: the name of that definition, which does the work. */
-  readonly partOf?: string;
   /** Poison events dropped without a dead letter. */
   readonly skipped: number;
   /** Events that expired before they started. */

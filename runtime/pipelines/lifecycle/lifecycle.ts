@@ -81,7 +81,6 @@ export class Lifecycle {
     else if (only !== 'tasks') throw new RangeError(`only: expected "tasks", found ${JSON.stringify(only)}`);
     else if (named.stages.sink?.sink.tasks === null)
       throw new RangeError(`pipeline ${pipeline} has no tasks to pause: leave out the option only`);
-    this.#running.keepHandlers.onPause(pipeline);
     return this.#storePause(pipeline, true, { only });
   }
 

@@ -344,7 +344,6 @@ async function makeSink(
     letters,
     replies: repliesOf(checked, topic, services),
     peers: peersOf(services),
-    topicsOpening: () => services.keepTopics.opening,
     hasStreamReader: (key) => services.keyStates.get(pipeline)?.hasStreamReader(key) === true,
     areTasksPaused: () => services.pauses.has(storedName, { only: 'tasks' }),
     timeline: new TimelineWriter(services.timeline, store),

@@ -7,7 +7,6 @@ import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../core/hooks/steps.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
-import type { KeepTopics } from '../../compat/pipelines/keep-topics.ts';
 import { type CopyServices, withTags } from '../../compat/pipelines/merged-topic.ts';
 import type { NoticeBoard } from '../../events/shared/notice-board.ts';
 import type { Seams } from '../../events/shared/seams.ts';
@@ -46,7 +45,6 @@ export interface StreamServices extends StepServices, WriterServices {
   readonly aroundCall?: AroundCall | undefined;
   /** Only at a start: a definition calls it while its threads load, and continues once it resolves. */
   readonly letOthersGo?: () => Promise<void>;
-  readonly keepTopics: KeepTopics;
   readonly storedCopy: CopyServices['storedCopy'];
   /** The pipelines with a handler use these four too. */
   readonly hooks: HookTable;
@@ -131,7 +129,7 @@ export async function makeStreamRunner(
         checked,
         intake,
         countsLate: () => services.rounds.countsLate(config.storedName),
-        wrap: (operator) => threads?.standIn?.(operator) ?? services.keepTopics.copying(checked, operator),
+        wrap: (operator) => threads?.standIn?.(operator) ?? operator,
         replayClock: replayClockOf(config, services),
         context: own,
         threads,

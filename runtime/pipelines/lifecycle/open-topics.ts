@@ -65,7 +65,6 @@ export async function openTopics(
   // Before anything is written: the topics may be those of another app.
   const readers = checked.pipelines.filter(({ config }) => isReader(config) && opened.includes(config.topic));
   await Promise.all(readers.map((reader) => checkGroup(reader, services)));
-  await services.keepTopics.findReaders(checked);
   for (const pipeline of checked.pipelines) warnOfLostLetters(pipeline, services);
   const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
   const changeLogs = stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state'));

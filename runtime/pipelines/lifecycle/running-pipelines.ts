@@ -14,8 +14,6 @@ import type { BrokerGroups, EventLogAccess, Restore } from '../../../core/hooks/
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
 import type { ZnodeSource } from '../../../core/hooks/znode-definition.ts';
 import { merged } from '../../../core/kit/merged.ts';
-import { KeepHandlers } from '../../compat/pipelines/keep-handlers.ts';
-import { KeepTopics } from '../../compat/pipelines/keep-topics.ts';
 import { NoticeBoard } from '../../events/shared/notice-board.ts';
 import { namedLog } from '../../events/shared/pipeline-log.ts';
 import { instantOf, type Seams, systemClock } from '../../events/shared/seams.ts';
@@ -45,7 +43,7 @@ import { attributeHints } from './attribute-hints.ts';
 import { type CatalogAccess, type Converter, NO_CATALOG, type PendingConversion } from './catalog-access.ts';
 import { hasCalls } from './end-pipelines.ts';
 import type { PipelineServices } from './make-pipeline.ts';
-import { openOnDemand, openOwnTopic } from './open-topics.ts';
+import { openOwnTopic } from './open-topics.ts';
 import { OtherPools } from './other-pools.ts';
 import { Pauses } from './pauses.ts';
 import type { Pipeline } from './pipeline.ts';
@@ -106,7 +104,6 @@ export class RunningPipelines {
   readonly services: PipelineServices;
   readonly lock: PipelineLock;
   readonly otherPools: OtherPools | null;
-  readonly keepHandlers = new KeepHandlers(this);
   /** A reload changes these three together. */
   config: Config;
   checked: CheckedConfig = { pipelines: [], topics: [] };
@@ -205,10 +202,6 @@ export class RunningPipelines {
       merges: () => (this.#merges ??= new Merges(this, this.services.feeders())),
       keyStates: new Map(),
       conversions: new Map(),
-      keepTopics: new KeepTopics(
-        () => this.services,
-        (topic) => openOnDemand(topic, this.services),
-      ),
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
       rounds: new Rounds({ znodes, time: seams, signal: this.closing.signal }),
       pipelines: () => this.checked.pipelines,
@@ -230,13 +223,13 @@ export class RunningPipelines {
   }
 
   named(name: string): Pipeline {
-    const pipeline = this.byName.get(name) ?? this.keepHandlers.named(name);
+    const pipeline = this.byName.get(name);
     if (pipeline !== undefined) return pipeline;
     throw this.#unknown(name);
   }
 
   configOf(name: string): PipelineConfig {
-    const config = this.config.pipelines.find((one) => one.name === name) ?? this.keepHandlers.configOf(name);
+    const config = this.config.pipelines.find((one) => one.name === name);
     if (config === undefined) throw this.#unknown(name);
     return config;
   }
@@ -316,7 +309,6 @@ export class RunningPipelines {
     const { topics } = this.services;
     const target = topics.addressed(topic);
     if (!this.admits(topic, 'publish')) this.draining.signal.throwIfAborted();
-    this.keepHandlers.onPublish(topic);
     return this.#publish(target, this.#complete(target.name, markPublished(topic, events, this.#isForRun)));
   }
 

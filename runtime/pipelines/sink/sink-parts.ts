@@ -11,7 +11,6 @@ import type { StepName } from '../base/handler/outcome.ts';
 import type { SinkContext } from '../base/handler/sink-context.ts';
 import { StartGate, type StartGateOptions } from '../base/memory/start-gate.ts';
 import type { Topics } from '../base/topics/topics.ts';
-import type { Commit } from '../event-path/commit/commit.ts';
 import { Committer, type Replies } from '../event-path/commit/committer.ts';
 import { Emissions } from '../event-path/commit/emissions.ts';
 import { keyRecords } from '../event-path/commit/key-records.ts';
@@ -60,8 +59,6 @@ export interface SinkOptions extends StartGateOptions {
   readonly letters: DeadLetters;
   readonly replies: Replies;
   readonly peers: RequestPeers;
-  /** What a commit with kept values waits for. */
-  readonly topicsOpening?: () => Promise<unknown> | null;
   readonly hasStreamReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
   readonly timeline: TimelineWriter;
@@ -189,16 +186,12 @@ export class SinkParts {
       this.emissions,
     ];
     const { otherPools } = this.options.peers;
-    const lookUp = async (group: readonly Commit[]): Promise<void> => {
-      await this.options.topicsOpening?.();
-      if (otherPools !== null) await lookUpTopics(group, otherPools, this.options.view?.runs);
-    };
     return new Committer({
       ...this.options,
       retry: this.options.handler.retry,
       room: this.disk.room,
       parts,
-      lookUpTopics: otherPools === null && this.kept === null ? null : lookUp,
+      lookUpTopics: otherPools && ((group) => lookUpTopics(group, otherPools, this.options.view?.runs)),
       address: (commit) => this.requests?.address(commit),
       holds: (commit) => this.tasks?.eager.holds(commit) === true,
       listener: () => this.executor,

@@ -23,11 +23,12 @@ export interface ShopSettings {
   readonly lines?: string[];
 }
 
-export function configOf(dataDir: string, names: ShopSettings['names'] = {}) {
+/** @param parks  only the handler of `keep` in release 0.1.2 can */
+export function configOf(dataDir: string, names: ShopSettings['names'] = {}, { parks = false } = {}) {
   const entryOf = (table: Table) => ({
     name: names[table] ?? table,
     ...(table in names && { formerly: table }),
-    handling: { retry: { attempts: 1 }, onPoison: table === 'totals' ? 'park' : 'dead-letter' },
+    handling: { retry: { attempts: 1 }, onPoison: table === 'totals' && parks ? 'park' : 'dead-letter' },
   });
   const ensemble = { dataDir, replicas: 1, clientPort: 0 };
   const settings = { propagator: 'log', strict: true, timeline: { keepMs: 3_600_000 } };
@@ -37,7 +38,7 @@ export function configOf(dataDir: string, names: ShopSettings['names'] = {}) {
 export async function openShop(root: string, dataDir: string, settings: ShopSettings = {}): Promise<Runtime> {
   const { names, isFailing = false, hasTimeline = true, lines = [] } = settings;
   const { start } = await importEntry<typeof import('threadkeeper')>(root, '.');
-  const { pipelines, ...rest } = configOf(dataDir, names);
+  const { pipelines, ...rest } = configOf(dataDir, names, { parks: isFailing });
   const definitions = (await definitionsOf(root, names)).map((one) => (isFailing ? failing(one) : one));
   const config: object = {
     ...rest,
@@ -120,10 +121,13 @@ async function storeValues(runtime: Runtime): Promise<void> {
 export async function outcomeOf(runtime: Runtime, names: ShopSettings['names'] = {}) {
   const nameOf = (table: Table): string => names[table] ?? table;
   const catchUp = () => Promise.all(TABLES.map((table) => runtime.catchUp(nameOf(table))));
-  const keeper = `${nameOf('last')}.handler`;
-  for (const name of TABLES.map(nameOf)) for (const one of [name, `${name}.handler`]) await runtime.resume(one);
+  const pipelines = (await runtime.status()).pipelines.pipelines.map(({ name }) => name);
+  // In release 0.1.2, keep is a pipeline of its own.
+  const keeperOf = (table: Table) => pipelines.find((one) => one === `${nameOf(table)}.handler`) ?? nameOf(table);
+  const keeper = keeperOf('last');
+  for (const name of pipelines) await runtime.resume(name);
   await catchUp();
-  await runtime.pipelines.release({ pipeline: `${nameOf('totals')}.handler` });
+  await runtime.pipelines.release({ pipeline: keeperOf('totals') });
   const older = [special('ranked', 850, 3), special('deleted', 450, 3), special('leaving', 708, 3)];
   await runtime.publish('sales', [...older, ...sales(300, 350)]);
   await catchUp();

@@ -77,7 +77,7 @@ for (const propagator of ['log', 'memory']) {
     assert.equal(await statesIn(topology, 'latest'), { a: 'small', b: 'other' });
     const [letter, second] = topology.deadLetters('latest');
     assert.match(letter?.cause.message ?? '', /its value cannot be kept: .* more than 262144/);
-    assert.equal([second, topology.deadLetters('latest.handler')], [undefined, [letter]]);
+    assert.is(second, undefined);
     const edited = { ...(letter?.event as { type: string }), data: 'shorter' };
     await topology.redrive('latest', { edited, limit: 1 });
     assert.equal([await topology.stateOf(latest, 'a'), topology.events('copies').length], ['shorter', 3]);
@@ -135,66 +135,28 @@ t('the timeline has each value under its kept key, and a request resolves once i
   await assert.rejects(topology.request(numbers, at(5, 'a', -1)), /the operators dropped it/);
 });
 
-t("a handler's settings stay accepted, and none of them holds up the steps", async () => {
-  const handling = { onPoison: 'stop', threads: 2, concurrency: 5, limits: { perSecond: 1, burst: 1 } };
-  const topology = await inKit({ handlers: [totals], pipelines: [{ name: 'totals', handling }] });
-  await topology.publish('numbers', [at(1, 'a', 1), at(2, 'a', 'two'), at(3, 'a', 3), at(4, 'b', 4)]);
-  assert.equal([await statesIn(topology, 'totals'), topology.deadLetters().length], [{ a: 4, b: 4 }, 1]);
-  const mistyped = { handlers: [totals], pipelines: [{ name: 'totals', handling: { onPoisn: 'skip' } }] };
-  await assert.rejects(testTopology(mistyped as never), /onPoisn/);
+t('handling applies as it does without keep', async () => {
+  const topology = await inKit({ handlers: [totals], pipelines: [{ name: 'totals', handling: { onPoison: 'stop' } }] });
+  await topology.publish('numbers', at(1, 'a', 1));
+  await topology.publish('numbers', [at(2, 'a', 'two'), at(3, 'a', 3)]);
+  assert.equal([await statesIn(topology, 'totals'), topology.deadLetters()], [{ a: 1 }, []]);
 });
 
-t('calls take the name of the handler that keep once was, and its pause stops nothing', async () => {
-  const app = await open(latest);
-  await app.pause('latest.handler');
-  await app.publish(texts, [at(1, 'a', 'one'), at(1, 'b', 'two')]);
-  await app.publish('texts', { ...at(1, 'c', 'bad'), time: undefined, streamresume: 'latest/gone' } as never);
-  await app.catchUp('latest.handler');
-  await app.setState('latest.handler', 'b', { state: 'set' });
-  assert.equal(await statesIn(app, 'latest.handler'), { a: 'one', b: 'set' });
-  const { state, partOf, keys, handled } = await app.statusOf('latest.handler');
-  assert.equal({ state, partOf, keys, handled }, { state: 'paused', partOf: 'latest', keys: 2, handled: 2 });
-  assert.match(lines.join('\n'), /latest\.handler: the pause stops nothing/);
-  await app.resume('latest.handler');
-  assert.is((await app.statusOf('latest.handler')).state, 'running');
-  assert.equal([(await app.deadLetters('latest')).length, await app.deadLetters('latest.handler')], [1, []]);
-  assert.is(await app.redrive('latest.handler'), 0);
-  assert.is(await app.cancel('latest.handler', { key: 'a' }), 0);
-  await app.erase('a', { pipelines: ['latest', 'latest.handler'] });
-  await app.reprocess('latest.handler');
-  await app.catchUp('latest');
-  assert.equal(await statesIn(app, 'latest'), { b: 'two' });
-});
-
-t('the topic of that handler gets each value once a subscriber, a stored group or a merge reads it', async () => {
-  const seen: unknown[] = [];
-  const folder = ++folders;
-  let app = await open(totals, {}, folder);
-  const subscription = app.events('totals.handler').subscribe(({ data }) => seen.push(data));
-  const consume = () => app.consume('totals.handler', { group: 'g' }, ({ data }) => void seen.push(`g${data}`));
-  consume().subscribe();
-  await app.publish(numbers, [at(1, 'a', 1), at(2, 'a', 2)]);
-  await eventually(() => seen.length === 4);
-  assert.equal(seen.splice(0).sort(), [1, 3, 'g1', 'g3']);
-  subscription.unsubscribe();
-  await app.stop();
-  app = await open(totals, {}, folder);
-  await app.publish(numbers, at(3, 'a', 3));
-  await app.catchUp('totals');
-  consume().subscribe();
-  await eventually(() => seen.includes('g6'));
-
-  const generator = { use: 'merge', options: { inputs: [{ topic: 'totals.handler' }, { topic: 'numbers' }] } };
-  const merging = await inKit({
-    handlers: [totals],
-    propagator: 'log',
-    pipelines: [{ name: 'both', topic: 'both', generator }],
-  });
-  await merging.publish(numbers, [at(1, 'a', 1), at(2, 'a', 2)]);
+t('keep is no pipeline, and no pipeline can read a topic of its own', async () => {
+  const app = await open(totals);
   assert.equal(
-    merging.events('totals.handler').map(({ event }) => event.data),
-    [1, 3],
+    (await app.status()).pipelines.pipelines.map(({ name }) => name),
+    ['totals'],
   );
+  await assert.rejects(app.pause('totals.handler'), /there is no pipeline totals.handler/);
+  const generator = { use: 'merge', options: { inputs: [{ topic: 'totals.handler' }, { topic: 'numbers' }] } };
+  for (const reader of [
+    { name: 'both', topic: 'both', generator },
+    { name: 'audit', topic: 'totals.handler', handler: 'log' },
+  ]) {
+    const options = { handlers: [totals], propagator: 'log', pipelines: [reader] };
+    await assert.rejects(testTopology(options as never), /Read a topic that totals writes with to\(\)/);
+  }
 });
 
 t('on Kafka, values of one key from several processes meet at its home, also after a growth', async () => {

@@ -247,11 +247,7 @@ t('the timeline names the table of each value', async () => {
   const topology = await inKit({ handlers: [site], propagator: 'log', timeline: { keepMs: 60_000 } });
   await topology.publish(numbers, at(1, 'a', 1));
   const entries = await topology.timeline('a', { pipeline: totals });
-  assert.equal(entries.flatMap(({ pipeline, state }) => (state ? pipeline : [])).sort(), [
-    'site.handler',
-    tens,
-    totals,
-  ]);
+  assert.equal(entries.flatMap(({ pipeline, state }) => (state ? pipeline : [])).sort(), ['site', tens, totals]);
 });
 
 t("30 of a key's 10,000 windows read at most 32 records, and a long history comes whole", async () => {

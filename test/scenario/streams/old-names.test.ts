@@ -2,11 +2,9 @@
 
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Plugin } from '../../../core/hooks/index.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import { type App, defineApp } from '../../../runtime/app/index.ts';
 import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
-import { eventually } from '../../support/eventually.ts';
 import { findFreePorts } from '../../support/free-ports.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
@@ -70,50 +68,11 @@ t('the test kit lists the events of both topics, once each, also beside a consum
   topology.consume('sums.merged', { group: 'g' }, () => {}).subscribe();
   await topology.publish(numbers, at(3, 'a', 4));
   assert.equal(valuesIn('sums.merged'), [1, 2, 4]);
-  assert.equal(valuesIn('sums.handler'), [1, 3, 7]);
-});
-
-t('the hooks handling and handled get each kept value under the name of the handler', async () => {
-  const seen = { handling: [] as unknown[], handled: [] as unknown[] };
-  const spy: Plugin = {
-    name: 'spy',
-    apply({ hooks }) {
-      for (const hook of ['handling', 'handled'] as const)
-        hooks[hook].tap((events, { pipeline }) => {
-          if (pipeline === 'sums.handler') seen[hook].push(...events.map(({ data }) => data));
-        });
-    },
-  };
-  await open({ plugins: [spy] });
-  assert.equal(seen, { handling: [1, 3], handled: [1, 3] });
 });
 
 t('a schema of the merged topic still checks the inputs', async () => {
   const app = await open({ config: { schemas: { 'sums.merged': { schema: { type: 'number', maximum: 5 } } } } });
   assert.equal([await sumAfter(app, 10), (await app.deadLetters('sums')).length], [3, 1]);
-});
-
-t("an erase of the handler deletes kept values, and leaves the steps' state and the input", async () => {
-  const app = await open();
-  const options = { pipelines: ['sums.handler'], topics: ['sums.handler', 'sums.handler.state'] };
-  await app.erase('a', { ...options, dryRun: true });
-  assert.is(await app.stateOf(sums, 'a'), 3);
-  const { left, pipelines } = await app.erase({ prefix: 'a' }, options);
-  assert.equal([pipelines, await app.stateOf(sums, 'a'), await sumAfter(app, 4)], [['sums.handler'], undefined, 7]);
-  assert.match(JSON.stringify(left), /erase from pipeline sums/);
-  await app.reprocess('sums');
-  assert.is(await sumAfter(app, 0), 7);
-  await app.erase('a', { pipelines: ['sums', 'sums.handler'] });
-  assert.is(await sumAfter(app, 1), 1);
-});
-
-t("the timeline has kept values under the handler's name, which selects only those", async () => {
-  const topology = await inKit({ timeline: { keepMs: 60_000 } });
-  for (const event of [...FIRST, at(3, 'a', 4)]) await topology.publish(numbers, event);
-  const last = await topology.timeline('a', { pipeline: 'sums', limit: 2 });
-  assert.equal(last.map(({ pipeline }) => pipeline).join(), 'sums,sums.handler');
-  const kept = await topology.timeline('a', { pipeline: 'sums.handler', limit: 2 });
-  assert.equal(kept.map(({ state }) => (state as { value: number }).value).join(), '3,7');
 });
 
 t('an export has a deletion as that handler has stored it, and after its import, older values stay out', async () => {
@@ -134,39 +93,6 @@ t('an export has a deletion as that handler has stored it, and after its import,
   await target.setState('last', 'b', { entries: null });
   await target.publish('rows', at(4, 'b', 'older'));
   assert.is(await target.stateOf('last', 'b'), 'older');
-});
-
-t('commands take both topics, and only one that follows the values stores them', async () => {
-  const { app, ask, send } = await openWithRoutes();
-  const isStored = async () => (await app.status()).pipelines.topics.some(({ name }) => name === 'sums.handler');
-  for (const [topic, group] of Object.entries({ 'sums.merged': 'sums', 'sums.handler': 'sums.handler' })) {
-    assert.match(await ask('groups', { topic }), `"group":"${group}"`);
-    assert.match(await ask('losses', { topic }), '"losses":[]');
-    assert.match(await ask('seek', { topic, group, to: 'end' }), '"lag":0');
-    assert.match(await ask('tail', { topic, last: 1 }), /stores no past events/);
-  }
-  assert.match(await ask('grow', { topic: 'sums.handler', partitions: 4 }), '"partitions":4');
-  assert.not.ok(await isStored());
-  const ending = new AbortController();
-  const following = send('tail', { topic: 'sums.handler', from: 'start', follow: true }, ending.signal);
-  await eventually(isStored);
-  await sumAfter(app, 4);
-  for await (const piece of (await following).body ?? []) if (Buffer.from(piece).includes('"data":7')) break;
-  ending.abort();
-});
-
-t("a publish to the handler's topic warns once that the definition keeps nothing of it", async () => {
-  const lines: string[] = [];
-  const app = await open({ log: (_, line) => void lines.push(line) });
-  const seen: unknown[] = [];
-  app.consume('sums.handler', { group: 'g' }, ({ data }) => void seen.push(data)).subscribe();
-  await eventually(async () => (await app.status()).pipelines.topics.some(({ name }) => name === 'sums.handler'));
-  const warnings = () => lines.filter((line) => line.includes('sums does not keep the events that you publish'));
-  assert.is(await sumAfter(app, 4), 7);
-  assert.is(warnings().length, 0);
-  for (const value of [50, 60]) await app.publish('sums.handler', at(10, 'a', value));
-  await eventually(() => seen.includes(60));
-  assert.is(warnings().length, 1);
 });
 
 t('a seek in the merged topic skips the backlog of the inputs, or repeats them', async () => {

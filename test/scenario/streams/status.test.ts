@@ -95,7 +95,6 @@ t('a definition counts each step of each branch, and its keep has the kept keys'
   );
   const { scan, keep, window = 0 } = entriesOf(status);
   assert.equal([scan, keep, window > 0], [2, 2, true]);
-  assert.is(statusIn(topology, 'sums.handler').partOf, 'sums');
 });
 
 t('an event counts once although full batches are undone, and one that fails counts nowhere', async () => {

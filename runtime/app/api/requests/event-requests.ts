@@ -241,8 +241,7 @@ async function moveContext(host: Runtime, asked: AbortSignal) {
 }
 
 async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { readonly topic: string }) {
-  if (options.follow === true) await host.pipelines.services.keepTopics.demand(topic);
-  else checkHasPast(host.pipelines, topic);
+  if (options.follow !== true) checkHasPast(host.pipelines, topic);
   const opened = await loggedTopic(host, topic);
   if (opened === null) {
     const isPast = options.follow !== true || !host.pipelines.hasTopic(topic);

@@ -218,7 +218,6 @@ async function* eventsOf(
   resumed: FollowPosition | null,
   signal: AbortSignal,
 ): AsyncGenerator<EventsPiece> {
-  await host.pipelines.services.keepTopics.demand(name);
   const external = host.pipelines.externalTopic(name);
   if (external === undefined && !host.isInEventLog(name)) return yield* eventsInMemory(host, name, signal);
   let pieces: AsyncIterable<FollowedPiece>;

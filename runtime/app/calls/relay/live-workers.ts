@@ -7,7 +7,6 @@
  */
 
 import type { Observable } from 'rxjs';
-import { definitionOfKeep } from '../../../../core/compat/keep-names.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { recordJsonOf } from '../../../../core/events/envelope/record-json.ts';
@@ -82,7 +81,7 @@ export class LiveWorkers implements Workers {
     if (ROUTES_OF_RUNNING.has(route) && this.#options.pipelines()?.statuses.isLeftToOthers(String(pipeline)))
       return true;
     const own = this.#options.pipelines()?.config.pipelines;
-    if (typeof pipeline !== 'string' || own === undefined || definitionOfKeep(own, pipeline)) return false;
+    if (typeof pipeline !== 'string' || own === undefined) return false;
     const [wanted] = splitTableName(pipeline);
     return !own.some(({ name, formerNames }) => name === wanted || formerNames.includes(wanted));
   }

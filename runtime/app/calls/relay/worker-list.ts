@@ -1,7 +1,6 @@
 /** Finds the processes that run a pipeline. It reads the ensemble only on demand, and callers share a read. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { keepNameAmong } from '../../../../core/compat/keep-names.ts';
 import { type CatalogEntry, hasName } from '../../../../core/events/plan/catalog.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { takesRelayedCalls } from '../../../compat/app/older-peers.ts';
@@ -46,7 +45,7 @@ export class WorkerList {
     const entry = entries.find((one) => hasName(one, pipeline));
     const isWanted = (name: string): boolean => name === pipeline || (entry !== undefined && hasName(entry, name));
     const workers = processes.flatMap((process) => {
-      const name = process.pipelines?.find(isWanted) ?? keepNameAmong(process.pipelines ?? [], pipeline);
+      const name = process.pipelines?.find(isWanted);
       return name === undefined ? [] : { process, pipeline: name };
     });
     return { workers, isInCatalog: entry?.place?.propagator === 'kafka' };

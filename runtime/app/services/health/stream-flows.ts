@@ -3,13 +3,12 @@
 import type { CallCounts, StateSize, StepStatus } from '../../../../core/events/operators/stream-status.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 
-export type Stream = Pick<PipelineStatus, 'steps' | 'eventTime' | 'threads' | 'discarded' | 'partOf'>;
+export type Stream = Pick<PipelineStatus, 'steps' | 'eventTime' | 'threads' | 'discarded'>;
 
 /** During a deploy, the processes may have different steps. Those of the first one count. @param flows  one pipeline in all processes */
 export function combineStreams(flows: readonly Stream[]): Stream {
-  const partOf = flows.find((flow) => flow.partOf !== undefined)?.partOf;
   const steps = flows.find((flow) => flow.steps !== undefined)?.steps;
-  if (steps === undefined) return partOf === undefined ? {} : { partOf };
+  if (steps === undefined) return {};
   const all = flows.flatMap((flow) => flow.steps ?? []);
   const times = flows.flatMap(({ eventTime = [] }) => eventTime).sort((a, b) => a.partition - b.partition);
   return {

@@ -23,7 +23,6 @@ import {
   uncoveredIn,
 } from '../../../../core/events/erase/erase-plan.ts';
 import { InterProcessMutex } from '../../../client/recipes/inter-process-mutex.ts';
-import { eraseWithKeepNames } from '../../../compat/pipelines/keep-erase.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
@@ -81,11 +80,7 @@ export class SharedErase {
   }
 
   /** @throws as `Pipelines.erase`; Error that names the processes or partitions that are not done */
-  run(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
-    return eraseWithKeepNames(this.#host.pipelines, keys, options, (rest) => this.#run(keys, rest));
-  }
-
-  async #run(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
+  async run(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
     // It checks the arguments, and counts the keys before any process removes them.
     const preview = await this.#host.pipelines.maintenance.erase(
       keys,

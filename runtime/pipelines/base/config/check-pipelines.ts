@@ -5,6 +5,7 @@
  * `PluginError` with its name.
  */
 
+import { formerTopicProblems } from '../../../../core/compat/keep-names.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
@@ -21,7 +22,6 @@ import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '..
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { readKeepTopics } from '../../../compat/pipelines/keep-topic-settings.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
@@ -185,9 +185,8 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
   const pipelines = checked.map(withFlows).map((one, _, all) => withScheduleWarnings(withSiblings(one, all), all));
-  const named = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
-  const topics = [...named, ...readKeepTopics(pipelines, named, Object.keys(config.schemas ?? {}))];
-  checkMerges(options, { pipelines, topics });
+  const topics = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
+  checkInputs(options, { pipelines, topics });
   return { pipelines, topics, ...(topLevel && { common: { use: common.use, propagator: topLevel } }) };
 }
 
@@ -270,11 +269,12 @@ function threadProblems(pipeline: CheckedPipeline): readonly Omit<ConfigProblem,
 }
 
 /** @throws ConfigError */
-function checkMerges({ config, origin }: AssembleOptions, { pipelines, topics }: CheckedConfig): void {
+function checkInputs({ config, origin }: AssembleOptions, { pipelines, topics }: CheckedConfig): void {
+  const all = pipelines.map((one) => one.config);
   const problems = pipelines.flatMap((one) => {
-    if (one.generator === null) return [];
     const at = config.pipelines.findIndex(({ name }) => name === one.config.name);
-    return mergeProblems(one, topics).map((problem) => ({
+    const ofMerge = one.generator === null ? [] : mergeProblems(one, topics);
+    return [...formerTopicProblems(one.config, all), ...ofMerge].map((problem) => ({
       ...problem,
       origin,
       key: `pipelines[${at}].${problem.key}`,

@@ -81,7 +81,6 @@ export interface OwnSelection {
   readonly ids?: ReadonlySet<unknown>;
   /** Only the letters of these open requests match. */
   readonly replyIds?: ReadonlySet<unknown>;
-  readonly only?: (letter: DeadLetter) => boolean;
   /** The report takes no further letter once its letters have this much JSON. Default: no limit. */
   readonly shownCharsMax?: number;
 }
@@ -214,7 +213,7 @@ class Redrive {
       this.#counts.examined += 1;
       if (one === null || !names.includes(one.letter.pipeline)) continue;
       this.#recount?.see(one.letter);
-      if (!matches(filter, one.letter) || this.#parts.only?.(one.letter) === false) continue;
+      if (!matches(filter, one.letter)) continue;
       if (this.#parts.erased?.has(one.delivery?.key ?? null) === false) continue;
       if (this.#parts.ids?.has(propertiesOf(one.letter.event).id) === false) continue;
       if (this.#parts.replyIds?.has(one.letter.replyId) === false) continue;

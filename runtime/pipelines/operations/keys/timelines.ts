@@ -53,9 +53,7 @@ export async function timelineOf(
   const stored = await Promise.all(
     sinks.map(async ({ name, sink }) =>
       (await sink.intake.store.query(() => sink.intake.store.notes(range))).flatMap((note) =>
-        note.expiresMs > wallMs
-          ? parseEntry(name, note, sink.parts.kept === null ? name : handlerPipelineOf(name))
-          : [],
+        note.expiresMs > wallMs ? parseEntry(name, note) : [],
       ),
     ),
   );

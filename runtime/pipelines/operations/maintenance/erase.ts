@@ -9,7 +9,6 @@
  * A store is purged before its topic loses the tombstones, because an older store could no longer catch up with them.
  */
 
-import { keepTopicsOf } from '../../../../core/compat/keep-names.ts';
 import { KeySelection, type SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
 import {
   checkKeys,
@@ -115,8 +114,7 @@ export async function intentOf(
     throw new TypeError('expected lists of names as pipelines and topics');
   const chosen = withSplitHandlers(config.pipelines, pipelines?.map(configOf) ?? config.pipelines);
   const names = await local.names();
-  const former = keepTopicsOf(config.pipelines).flatMap((name) => [name, stateTopicOf(name)]);
-  for (const topic of topics.filter((name) => names.includes(name) || !former.includes(name))) {
+  for (const topic of topics) {
     if (!names.includes(topic) && services.topics.get(topic) === undefined)
       throw new RangeError(`there is no topic ${topic}`);
     const reader = config.pipelines.find(({ storedName }) => stateTopicOf(storedName) === topic);

@@ -252,10 +252,7 @@ export class Maintenance {
   }
 
   async redrive(options: RedriveOptions, selection?: OwnSelection): Promise<RedriveReport> {
-    const { keepHandlers } = this.#running;
-    const [pipeline, only] = [keepHandlers.ownerOf(options.pipeline), keepHandlers.lettersOf(options.pipeline)];
-    if (only !== undefined) return await this.redrive({ ...options, pipeline }, { ...selection, only });
-    const { name } = this.#running.named(pipeline);
+    const { name } = this.#running.named(options.pipeline);
     await this.#recalling;
     if (options.dryRun !== true) this.#running.lock.checkNotHeld();
     if (options.dryRun !== true) this.#checkNoConversion(name);
@@ -334,9 +331,7 @@ export class Maintenance {
     return await lock.run(options.dryRun === true ? 'a dry run' : 'an erase', async () => {
       services.closing.throwIfAborted();
       const place = this.#erasePlace(local);
-      const intent = await intentOf(keys, options, place, (name) =>
-        this.#running.configOf(this.#running.keepHandlers.ownerOf(name)),
-      );
+      const intent = await intentOf(keys, options, place, (name) => this.#running.configOf(name));
       const erasure = new Erasure({ ...place, intent, role });
       if (options.dryRun === true) return await erasure.preview();
       await this.#recalling;

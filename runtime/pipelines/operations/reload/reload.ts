@@ -242,7 +242,6 @@ export class Reload {
     const wanted = new Set([
       ...checked.topics.map(({ name }) => name),
       ...(services.otherPools?.topics ?? []),
-      ...services.keepTopics.names,
       ...[...services.conversions.values()].flatMap(({ topics }) => topics),
       ...checked.pipelines.flatMap(({ config }) => [
         stateTopicOf(config.storedName),

@@ -45,8 +45,6 @@ export interface StepsOrigin {
   readonly directory: string;
   readonly storeDirectory: string | null;
   readonly changesMax: number;
-  /** The topic that may get a copy of each kept value. */
-  readonly keepTopic: string | undefined;
   /** For the events that have no id. */
   readonly idPrefix: string;
   /** The modules of the hook `attemptContext`, if it has a `mapAsync`. */
@@ -67,7 +65,6 @@ export interface AppFacts {
   readonly writtenInputs: readonly string[];
   /** The data formats that the steps may write. Null: any. */
   readonly formats: readonly number[] | null;
-  readonly isKeepTopicRead: boolean;
   /** Whether the store of keys is in memory, and may have no room. */
   readonly checksRoom: boolean;
   /** How many records of the change log fit into a transaction. */

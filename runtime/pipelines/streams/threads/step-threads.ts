@@ -1,6 +1,5 @@
 /** Sets up a definition with `threads`. Only this file is imported from outside, and only for such a definition. See README.md. */
 
-import { keepTopicsOf } from '../../../../core/compat/keep-names.ts';
 import {
   idleThreads,
   threadsWithOtherOption,
@@ -14,7 +13,6 @@ import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import type { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { namedLog, writerOf } from '../../../events/shared/pipeline-log.ts';
 import { reportingWait } from '../../../kit/plugin-phases.ts';
@@ -47,7 +45,6 @@ interface Definition {
 interface Services {
   readonly topics: Topics;
   readonly notices: NoticeBoard;
-  readonly keepTopics: KeepTopics;
   readonly hooks: HookTable;
 }
 
@@ -76,17 +73,15 @@ class DefinitionThreads implements StepThreads {
   readonly #services: Services;
   readonly #step: CheckedStep<Operator>;
   readonly #source: PluginSource;
-  readonly #keepTopic: string | undefined;
   #calls: RemoteCalls | undefined;
   #opened: Sessions | null = null;
 
   constructor(definition: Definition, services: Services) {
-    const { operators, config } = definition.checked;
+    const { operators } = definition.checked;
     this.#definition = definition;
     this.#services = services;
     this.#step = operators[0] as CheckedStep<Operator>;
     this.#source = threadSourceOf(this.#step.source as PluginSource);
-    [this.#keepTopic] = keepTopicsOf([config]);
   }
 
   get #sessions(): Sessions {
@@ -152,7 +147,6 @@ class DefinitionThreads implements StepThreads {
       directory: context.directory,
       storeDirectory: intake.store.place.directory,
       changesMax,
-      keepTopic: this.#keepTopic,
       idPrefix: this.#services.topics.newId(),
       contextModules: this.#calls?.remoteContexts.map(({ module }) => module) ?? [],
     };
@@ -165,7 +159,6 @@ class DefinitionThreads implements StepThreads {
       mixedBy: context.mixedBy?.() ?? null,
       writtenInputs: inputsOf(checked.config).filter((input) => context.isWritten?.(input)),
       formats: context.newFormat === undefined ? null : (format?.raised ?? []),
-      isKeepTopicRead: this.#services.keepTopics.names.has(this.#keepTopic ?? ''),
       checksRoom: !mirror.isOnDisk,
       recordsMax: topic.batchMax,
     };

@@ -8,7 +8,6 @@ import type { Operator } from '../../../../core/hooks/operator.ts';
 import { type ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { StepRecipe } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
-import { copyingKept } from '../../../compat/pipelines/kept-copies.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { logPluginErrors } from '../../../events/shared/pipeline-log.ts';
 import { SYSTEM_SEAMS, systemClock } from '../../../events/shared/seams.ts';
@@ -74,7 +73,7 @@ async function createOperator(
   { origin, link, closing }: Place,
   surroundings: Surroundings,
 ): Promise<Operator> {
-  const { config, directory, round, keepTopic } = origin;
+  const { config, directory, round } = origin;
   let isCreated = false;
   const operator = await recipe.create(undefined, {
     ...surroundings.context(),
@@ -90,8 +89,7 @@ async function createOperator(
   });
   isCreated = true;
   surroundings.onCreated();
-  const isRead = (): boolean => surroundings.work.facts.isKeepTopicRead;
-  return surroundings.watching(keepTopic === undefined ? operator : copyingKept(operator, keepTopic, isRead));
+  return surroundings.watching(operator);
 }
 
 function partsOf(only: ChainLink, { origin, link, log, closing }: Place, surroundings: Surroundings): StepParts {
