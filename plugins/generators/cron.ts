@@ -3,14 +3,14 @@
  *
  *     { "use": "cron", "options": { "schedule": "0 3 * * *", "timezone": "Europe/Berlin" } }
  *
- * An event carries its scheduled time, even if it is emitted late. Runs that are missed while the process is down, the pipeline is paused
- * or the topic is full are skipped, unless you set `catchUp`, which needs an ensemble on disk. Skipped runs are logged, except a
- * downtime's if they are under 10 seconds apart or the ensemble is in memory.
+ * An event carries its scheduled time, even if it is emitted late. If runs are missed while the process is down, the pipeline is paused
+ * or the topic is full, the latest one is emitted afterwards. `catchUp` changes that number, and the log names the skipped runs. After a
+ * downtime, that needs an ensemble on disk. A changed `schedule` or `timezone` starts anew, without missed runs.
  *
  * If several processes share the pipeline, one of them runs the schedule. If it dies, another emits the missed events, and may repeat the
  * last one. An event's id is its time, so `dedupeMs` can drop the duplicate.
  *
- * The generator notices a change of the system clock within a minute. If the clock moves forward, it fires once for all the skipped runs.
+ * The generator notices a change of the system clock within a minute. If the clock moves forward, the run that was next fires, and the others count as missed.
  * If the clock moves back, a run repeats only after the schedule's usual interval.
  *
  * A time of day without `*` or `/` fires once, even if daylight saving time skips or repeats it.
@@ -56,9 +56,9 @@ const OPTIONS = {
   keyPerTick: flag(false),
   /** The data of each event. */
   data: json(),
-  /** How many of the latest missed runs to emit, oldest first. */
-  catchUp: number({ min: 0, max: 10_000, whole: true, otherwise: 0 }),
-  /** Stop after this many events; with `catchUp`, the count includes earlier runs of the process. */
+  /** How many of the latest missed runs to emit, oldest first. 0: skip them all. */
+  catchUp: number({ min: 0, max: 10_000, whole: true, otherwise: 1 }),
+  /** Stop after this many events. The count continues through restarts, unless `catchUp` is 0. */
   count: optional(number({ min: 1, whole: true })),
 };
 
@@ -75,7 +75,8 @@ export default defineGenerator({
     // The runtime has checked their options with the same schema.
     const rivals = (siblings as readonly Options[]).filter((one) => one.keyPerTick && one.key === key).map(cronOf);
     const hasCheckpoints = standbySince !== undefined || catchUp > 0;
-    const before = hasCheckpoints ? reachedBy(checkpoint, clock.now()) : NOTHING;
+    const pattern = `${schedule} ${timezone}`;
+    const before = hasCheckpoints ? reachedBy(checkpoint, pattern, clock.now()) : NOTHING;
     const missed = new MissedTimes({ calendar, catchUp, log, clock }, checkpoint);
     return (async function* () {
       // When the due time was computed: comparing both clocks with it shows by how much the clock was set since.
@@ -84,9 +85,9 @@ export default defineGenerator({
       let owedMs = from.nowMs;
       const readyMs = Math.min(standbySince ?? owedMs, owedMs);
       const isFirstRun = before.lastMs === NOTHING.lastMs;
-      if (isFirstRun) missed.logDowntime(readyMs);
+      if (!hasCheckpoints) missed.logDowntime(readyMs);
       // Without this, a time that is missed before the first event would not be known as missed.
-      if (isFirstRun && catchUp > 0) yield { events: [], checkpoint: { lastMs: readyMs, made: before.made } };
+      if (isFirstRun && catchUp > 0) yield { events: [], checkpoint: { lastMs: readyMs, made: before.made, pattern } };
       let due = calendar.next(isFirstRun ? readyMs : missed.resumeAfter(before.lastMs, readyMs));
       if (due === null) log.warn(`cron: ${schedule} never fires again`);
       if (!hasCheckpoints) yield* missed.recordNext(due?.getTime() ?? null, readyMs);
@@ -116,7 +117,9 @@ export default defineGenerator({
           ...(partitionkey === null ? {} : { partitionkey }),
           ...(data === null ? {} : { data }),
         };
-        yield hasCheckpoints ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } } : event;
+        yield hasCheckpoints
+          ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made, pattern } }
+          : event;
         if (!hasCheckpoints) yield* missed.recordNext(made === count ? null : calendar.after(lastMs), lastMs);
         from = readClocks(clock);
         const isOwed = (calendar.after(lastMs) ?? Infinity) <= Math.min(owedMs, from.nowMs);
@@ -141,11 +144,17 @@ interface ScheduleProgress {
 
 const NOTHING: ScheduleProgress = Object.freeze({ lastMs: -Infinity, made: 0 });
 
-function reachedBy(checkpoint: unknown, nowMs: number): ScheduleProgress {
+/** @param pattern  the schedule and its zone. Earlier releases did not store it */
+function reachedBy(checkpoint: unknown, pattern: string, nowMs: number): ScheduleProgress {
   if (typeof checkpoint !== 'object' || checkpoint === null) return NOTHING;
-  const { lastMs, made } = { ...NOTHING, ...checkpoint };
+  const stored = { ...NOTHING, pattern, dueMs: null, ...checkpoint };
+  const { made, dueMs } = stored;
+  // Without `catchUp`, only the next time is stored.
+  const lastMs = typeof dueMs === 'number' ? Math.min(dueMs - 1, nowMs) : stored.lastMs;
   if (typeof lastMs !== 'number' || typeof made !== 'number') return NOTHING;
-  return { lastMs: lastMs > nowMs + AHEAD_MS_MAX ? NOTHING.lastMs : lastMs, made };
+  // The times of a changed schedule were never due before the deploy.
+  const isVoid = stored.pattern !== pattern || lastMs > nowMs + AHEAD_MS_MAX;
+  return { lastMs: isVoid ? NOTHING.lastMs : lastMs, made };
 }
 
 interface MissedTimesOptions {
@@ -160,7 +169,7 @@ class MissedTimes {
   readonly #options: MissedTimesOptions;
   /** The checkpoint at the start. It may have the progress of an earlier `catchUp`. */
   readonly #stored: { readonly dueMs?: unknown };
-  /** The next time, as the checkpoint has it. Only the log depends on it. */
+  /** The next time, as the checkpoint has it. */
   #dueMs: number | null;
   #unlogged: { readonly firstMs: number; readonly lastMs: number; readonly gaps: number } | null = null;
   #loggedAtMs = -Infinity;

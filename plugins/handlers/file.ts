@@ -33,8 +33,8 @@ const options = fields({
   bytesMax: number({ min: 1, whole: true, otherwise: 64 * 1024 * 1024 }),
   /** Age at which the file is rotated. */
   ageMsMax: optional(number({ min: 1, whole: true })),
-  /** Number of rotated files to keep. */
-  keep: number({ min: 0, max: 10_000, whole: true, otherwise: 10 }),
+  /** Number of rotated files to keep. Older ones are deleted. By default, all are kept. */
+  keep: optional(number({ min: 0, max: 10_000, whole: true })),
 });
 
 type Options = NonNullable<(typeof options)['~standard']['types']>['output'];
@@ -153,11 +153,13 @@ class RotatingFile {
   async #rotate(): Promise<void> {
     await this.close();
     const { keep } = this.#rules;
-    await rm(`${this.#path}.${keep}`, { force: true });
-    for (let number = keep - 1; number >= 1; number -= 1)
-      await renameIfThere(this.#numbered(number), this.#numbered(number + 1));
-    if (keep === 0) await rm(this.#path, { force: true });
-    else await renameIfThere(this.#path, this.#numbered(1));
+    if (keep === 0) return await rm(this.#path, { force: true });
+    // The files move up to the first free number. With `keep`, the last rename replaces the oldest file.
+    let last = 1;
+    while (last !== keep && (await unlessAbsent(stat(this.#numbered(last)))) !== null) last += 1;
+    for (let number = last; number > 1; number -= 1)
+      await renameIfThere(this.#numbered(number - 1), this.#numbered(number));
+    await renameIfThere(this.#path, this.#numbered(1));
   }
 
   #numbered(number: number): string {

@@ -2,6 +2,8 @@
  * The `log` handler: writes a line for each event.
  *
  *     { "use": "log", "options": { "text": "{time}  M {data.mag}  {data.place}", "field": "data.mag", "atLeast": 5 } }
+ *
+ * Line feeds and other control characters in an event are written as escapes such as `\u000a`. Tabs stay.
  */
 
 import { type CloudEvent, defineHandler, fields, number, optional, partOf, text } from 'threadkeeper/plugin';
@@ -24,7 +26,7 @@ export default defineHandler({
         const value = partOf(event, field);
         if (typeof value !== 'number' || value < atLeast) return undefined;
       }
-      log.info(template === null ? JSON.stringify(event) : fill(template, event));
+      log.info(template === null ? escaped(JSON.stringify(event)) : fill(template, event));
       return undefined;
     },
   }),
@@ -33,6 +35,11 @@ export default defineHandler({
 function fill(template: string, event: CloudEvent): string {
   return template.replace(/\{([^{}]+)\}/g, (_, path: string) => {
     const value = partOf(event, path);
-    return typeof value === 'object' ? JSON.stringify(value) : String(value ?? '');
+    return escaped(typeof value === 'object' ? JSON.stringify(value) : String(value ?? ''));
   });
+}
+
+/** An event must neither forge a line nor control a terminal. JSON keeps its meaning. */
+function escaped(text: string): string {
+  return text.replace(/[^\P{Cc}\t]/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

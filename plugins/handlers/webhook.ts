@@ -6,20 +6,21 @@
  * | response | what happens |
  * |---|---|
  * | 2xx | the event is handled |
- * | 503, a failed connection | the receiver is unavailable: the event waits without using up attempts, for up to `retry.unavailableMs` |
+ * | 502, 503, 504, a failed connection | the receiver is unavailable: the event waits without using up attempts, for up to `retry.unavailableMs` |
  * | 408, 425, 429, other 5xx, a timeout | the event is retried |
  * | 410 | the event and all later ones become dead letters; nothing more is sent |
  * | any other | the event becomes a dead letter |
  *
  * Retries respect the response's `retry-after`. After `breakerFailures` consecutive failures, a circuit breaker opens: nothing is sent
  * for `breakerMs`, and then one request is let through. Events wait without using up attempts. Delivery is at least once: if a response
- * is lost, the event is sent again with the same `source` and `id`. An event's trace context is sent in the `traceparent` and
- * `tracestate` headers.
+ * is lost, the event is sent again with the same `source` and `id`. So is a redriven dead letter, unless you have edited it. An event's
+ * trace context is sent in the `traceparent` and `tracestate` headers.
  */
 
 import { type ClientRequest, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import {
+  type CloudEvent,
   checked,
   defineHandler,
   fields,
@@ -54,6 +55,8 @@ const OWN_HEADERS = { accept: '*/*', 'user-agent': 'threadkeeper' };
 
 /** Status codes below 500 that are worth retrying. */
 const TRY_AGAIN = new Set([408, 425, 429]);
+/** What the receiver, or a proxy in front of it, responds while the receiver is down. */
+const OUTAGES = new Set([502, 503, 504]);
 
 export default defineHandler({
   name: 'webhook',
@@ -70,7 +73,7 @@ export default defineHandler({
     return {
       async handle(event, { signal }) {
         if (isGone) throw new NonRetryableError(`${place} has answered 410: nothing more is sent there`);
-        const { headers: ofEvent, body } = write(event);
+        const { headers: ofEvent, body } = write(withFirstId(event));
         const request = { headers: new Headers(ofEvent), body, signal };
         for (const [name, value] of own) request.headers.set(name, value);
         const status = await breaker.call(place, () => deliver(request));
@@ -86,12 +89,20 @@ export default defineHandler({
       if (status < 500 && !TRY_AGAIN.has(status)) return status;
       const message = `${place}: answered ${status}`;
       const waitMs = retryAfter === undefined ? null : waitOf(retryAfter, clock.now());
-      if (status === 503) throw new UnavailableError(message, { retryAfterMs: waitMs ?? 0 });
+      if (OUTAGES.has(status)) throw new UnavailableError(message, { retryAfterMs: waitMs ?? 0 });
       if (waitMs === null) throw new Error(message);
       throw Object.assign(new RetryLaterError(message, waitMs), { rateLimited: status === 429 });
     }
   },
 });
+
+/** A redrive gives an event a new id. But the receiver may have handled the first request, and knows it by the id that it had then. */
+function withFirstId(event: CloudEvent): CloudEvent {
+  const { id, redriveof, redrives, redriveedit } = event;
+  // A handler may have copied these attributes to another event.
+  if (typeof redriveof !== 'string' || id !== `${redriveof}~r${redrives}`) return event;
+  return { ...event, id: redriveedit === undefined ? redriveof : `${redriveof}~r${redriveedit}` };
+}
 
 interface PostRequest {
   readonly headers: Headers;

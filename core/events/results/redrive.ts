@@ -4,7 +4,7 @@
  * A filter is plain data, the same for the command line and the API; a dead letter has to match all of its fields.
  * The event is sent as it was, and its record too, with three changes:
  * - A new id (`<id>~r1`, the first one is in `redriveof`), or whatever drops duplicates would drop it.
- * - `redrives` counts how often it was sent, which shows events that fail again and again.
+ * - `redrives` counts how often it was sent, which shows events that fail again and again. `redriveedit` has that count at its last edit.
  * - It no longer expires, because someone asked for it to be handled.
  *
  * It goes to its pipeline's index of waiting events, so the topic's other readers never see it. Only a pipeline without an index gets it
@@ -73,6 +73,15 @@ export function redrivenEvent({ event, record }: DeadLetter): CloudEvent | null 
   } catch {
     return null;
   }
+}
+
+/** Like `redrivenEvent`, with an event that replaces the letter's own. */
+export function editedEvent({ record: _, ...letter }: DeadLetter, edited: CloudEvent): CloudEvent | null {
+  const event = redrivenEvent({ ...letter, event: edited });
+  if (event === null) return null;
+  // An editor may drop the letter's count, and two edits must not get the same id.
+  const redrives = Math.max(Number(event.redrives), Number(redrivenEvent(letter)?.redrives ?? 1));
+  return { ...event, id: `${event.redriveof}~r${redrives}`, redrives, redriveedit: redrives };
 }
 
 /** The event for a topic of which only one pipeline should handle it. */

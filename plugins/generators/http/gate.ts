@@ -3,7 +3,7 @@
  *
  * If the headers already rule out a request, it is refused before its body is read. CloudEvents' validation handshake (OPTIONS), in which a
  * sender asks for permission to deliver, is answered with yes: the token decides later.
- * Source: CloudEvents specification 1.0.2, "HTTP 1.1 Web Hooks for Event Delivery", section 4.
+ * Source: CloudEvents specification 1.0.2, "HTTP 1.1 Web Hooks for Event Delivery", sections 3 and 4.
  */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
@@ -21,12 +21,11 @@ interface GateRules extends BodyLimits, AttributeRules, ReplyRules {
   readonly type: string;
   readonly token: string | null;
   readonly signature: SignatureRules | null;
+  readonly origins: readonly string[];
 }
 
 const METHODS = 'POST, OPTIONS';
 const NOT_TAKEN = 'the pipeline is paused or stopping, or its topic has no room';
-/** Any web page can make its visitor's browser post these, also to a port that only that machine reaches. */
-const SIMPLE_TYPES = /^\s*(?:text\/plain|application\/x-www-form-urlencoded)/i;
 /** The approximate memory overhead of an event. A body of many tiny values grows a hundredfold. */
 const EVENT_BYTES = 256;
 
@@ -55,6 +54,7 @@ export class Gate {
   async admit(request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
       this.#checkPath(request);
+      this.#shareWithPage(request, response);
       if (request.method === 'OPTIONS') return allow(request, response);
       this.#checkHead(request);
       if (request.headers.expect !== undefined) response.writeContinue();
@@ -95,28 +95,44 @@ export class Gate {
     if (url.split('?', 1)[0] !== path) throw new Refusal(404, `send events to ${path}`);
   }
 
-  #checkHead({ method, headers }: IncomingMessage): void {
+  #checkHead({ method, headers, url = '' }: IncomingMessage): void {
+    const { token, signature } = this.#rules;
     if (method !== 'POST') throw new Refusal(405, 'send events by POST', { allow: METHODS });
-    if (!this.#knows(headers.authorization)) {
+    if (!this.#knows(tokensIn(headers, url))) {
       throw new Refusal(401, 'expected the token of this source', { 'www-authenticate': 'Bearer' });
     }
-    if (headers.origin !== undefined && this.#isOpenToPages(headers)) {
-      throw new Refusal(403, 'forms and plain text from web pages are refused: send them without the header origin');
+    // Any web page can make its visitor's browser post, also to a port that only that machine reaches.
+    if (token === null && signature === null && headers.origin !== undefined && !this.#allows(headers.origin)) {
+      throw new Refusal(403, `the origin ${headers.origin} is not allowed: add it to the option origins, or set token`);
     }
     if (!this.#queue.hasRoom) throw noRoom();
   }
 
-  #isOpenToPages(headers: IncomingHttpHeaders): boolean {
-    const { token, signature } = this.#rules;
-    const isSimple = SIMPLE_TYPES.test(headers['content-type'] ?? '') && headers['ce-specversion'] === undefined;
-    return isSimple && token === null && signature === null;
+  #allows(origin: string): boolean {
+    return this.#rules.origins.some((allowed) => allowed.toLowerCase() === origin.toLowerCase());
+  }
+
+  /** A browser asks before it sends JSON to another origin, and hides the response unless it names that origin (CORS). */
+  #shareWithPage({ headers }: IncomingMessage, response: ServerResponse): void {
+    const { origin, 'access-control-request-headers': wanted } = headers;
+    if (origin === undefined || !this.#allows(origin)) return;
+    response.setHeader('access-control-allow-origin', origin);
+    if (wanted !== undefined) response.setHeader('access-control-allow-headers', wanted);
   }
 
   /** Compares digests, so that the time it takes reveals neither the length nor the content of the token. */
-  #knows(authorization = ''): boolean {
-    const token = /^bearer +(.*)$/i.exec(authorization)?.[1] ?? '';
-    return this.#secret === null || timingSafeEqual(this.#secret, digest(token));
+  #knows(tokens: readonly string[]): boolean {
+    const secret = this.#secret;
+    return secret === null || tokens.some((token) => timingSafeEqual(secret, digest(token)));
   }
+}
+
+/** From the header and from the query, which therefore must never reach a log or an event. */
+function tokensIn({ authorization = '' }: IncomingHttpHeaders, url: string): readonly string[] {
+  const query = /\?(.*)/.exec(url)?.[1] ?? '';
+  // People paste tokens in base64 without escaping their plus signs.
+  const inQuery = [query, query.replaceAll('+', '%2B')].map((text) => new URLSearchParams(text).get('access_token'));
+  return [/^bearer +(.*)$/i.exec(authorization)?.[1], ...inQuery].filter((token) => typeof token === 'string');
 }
 
 function digest(text: string): Buffer {

@@ -14,7 +14,7 @@
  * | 204 | all events of the request are in the topic, and on disk if the topic is durable |
  * | 400, 415 | the body cannot be parsed, or does not match the topic's schema. The response says why, and no event was published |
  * | 401 | the token or the signature is missing or wrong |
- * | 403 | a web page (a request with an `origin` header) sent a form or plain text, and neither `token` nor `signature` is set |
+ * | 403 | the request has an `origin` header, as a web page's has, that is not in `origins`. With `token` or `signature`, any origin may send |
  * | 404, 405 | wrong path or method |
  * | 408 | the client sent nothing for 30 seconds |
  * | 413 | the body is larger than `bodyBytesMax` |
@@ -37,6 +37,7 @@ import {
   defineGenerator,
   fields,
   flag,
+  list,
   markAsOwn,
   messageOf,
   number,
@@ -64,10 +65,12 @@ const options = fields({
   path: checked(text('/'), (path) => (path.startsWith('/') ? null : 'a path that begins with /')),
   /** Event type for plain data. */
   type: text('http'),
-  /** Require the header `authorization: Bearer <token>`. By default, anyone can send events. */
+  /** Require the header `authorization: Bearer <token>`, or `?access_token=<token>` in the URL. By default, any program that reaches the port can send events. */
   token: optional(text()),
   /** `{ secret, header, algorithm }`: require an HMAC of the raw body in that header, in hex or base64. The algorithm is `sha256` (default), `sha1` or `sha512`. */
   signature: optional(signatureRules()),
+  /** The web pages that may send events, such as `https://shop.example`. They also get the CORS headers that a browser needs. */
+  origins: list(checked(text(), originFault)),
   /** Request headers to copy to the events. `X-GitHub-Event` becomes the attribute `xgithubevent`. */
   headers: headerNames(),
   /** Part of the event to use as its key, such as `data.customer`. */
@@ -108,6 +111,13 @@ export default defineGenerator({
     return server;
   },
 });
+
+/** Some senders of CloudEvents name a bare host as their origin. */
+function originFault(origin: string): string | null {
+  return /^(?:[a-z][\w+.-]*:\/\/)?[^/*\s]+$/i.test(origin)
+    ? null
+    : 'an origin such as https://shop.example, without a path or *';
+}
 
 /** Iterating over it yields the events that it receives. */
 class EventServer implements AsyncIterable<AnsweredEvents> {

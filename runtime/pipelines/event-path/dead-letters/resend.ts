@@ -10,7 +10,7 @@ import { hasFailedHere } from '../../../../core/compat/old-records.ts';
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
-import { addressedTo, discardOf, redrivenEvent } from '../../../../core/events/results/redrive.ts';
+import { addressedTo, discardOf, editedEvent, redrivenEvent } from '../../../../core/events/results/redrive.ts';
 import { asRequest, staysOpen } from '../../../../core/events/results/reply.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
@@ -174,8 +174,7 @@ export class Resender {
   }
 
   #eventOf(letter: DeadLetter): CloudEvent | null {
-    const { record: _, ...withoutRecord } = letter;
-    return redrivenEvent(this.#edited === null ? letter : { ...withoutRecord, event: this.#edited });
+    return this.#edited === null ? redrivenEvent(letter) : editedEvent(letter, this.#edited);
   }
 
   async #checkEdited(event: CloudEvent, letter: DeadLetter): Promise<void> {

@@ -25,18 +25,20 @@ async function times(options: Readonly<Record<string, unknown>>, forMs: number):
   return seen;
 }
 
+const at = (time: string) => ({ id: time, time });
+
 generator('emits an event at each scheduled time, with that time', async () => {
   assert.equal(await times({ schedule: '*/20 * * * *', data: { a: 1 } }, HOUR_MS), [
-    { type: 'cron', time: '2024-01-01T00:20:00.000Z', data: { a: 1 } },
-    { type: 'cron', time: '2024-01-01T00:40:00.000Z', data: { a: 1 } },
-    { type: 'cron', time: '2024-01-01T01:00:00.000Z', data: { a: 1 } },
+    { type: 'cron', ...at('2024-01-01T00:20:00.000Z'), data: { a: 1 } },
+    { type: 'cron', ...at('2024-01-01T00:40:00.000Z'), data: { a: 1 } },
+    { type: 'cron', ...at('2024-01-01T01:00:00.000Z'), data: { a: 1 } },
   ]);
 });
 
 generator('uses the time zone that is set', async () => {
   assert.equal(await times({ schedule: '0 9 * * *', timezone: 'Asia/Tokyo', type: 'morning' }, 48 * HOUR_MS), [
-    { type: 'morning', time: '2024-01-02T00:00:00.000Z' },
-    { type: 'morning', time: '2024-01-03T00:00:00.000Z' },
+    { type: 'morning', ...at('2024-01-02T00:00:00.000Z') },
+    { type: 'morning', ...at('2024-01-03T00:00:00.000Z') },
   ]);
 });
 
@@ -44,9 +46,9 @@ generator('ends after its count', async () => {
   assert.is((await times({ schedule: '* * * * * *', count: 2 }, 60_000)).length, 2);
 });
 
-generator('skips times that pass while nobody asks for events, and logs each gap', async () => {
+generator('without catchUp, skips times that pass while nobody asks for events, and logs each gap', async () => {
   const bench = makeBench();
-  const source = eventsIn(await makeGenerator(cron, { schedule: '* * * * *' }, bench));
+  const source = eventsIn(await makeGenerator(cron, { schedule: '* * * * *', catchUp: 0 }, bench));
   const next = async (): Promise<unknown> => {
     const pending = source.next();
     await bench.clock.untilWaiting();
@@ -86,7 +88,7 @@ async function takenOver({
     wait: (ms: number, signal: AbortSignal) => bench.clock.wait(ms, signal),
   };
   const shared = { ...bench, context: { ...bench.context, clock, checkpoint, standbySince } };
-  const source = await makeGenerator(cron, { schedule: '* * * * *' }, shared);
+  const source = await makeGenerator(cron, { schedule: '* * * * *', catchUp: 0 }, shared);
   const seen: unknown[] = [];
   const end = (async () => {
     for await (const yielded of source) seen.push(yielded);
@@ -100,9 +102,10 @@ async function takenOver({
 function minute(minutes: number, made: number): unknown {
   const lastMs = START_MS + minutes * MINUTE_MS;
   const time = new Date(lastMs).toISOString();
-  return { events: [{ id: time, type: 'cron', time }], checkpoint: { lastMs, made } };
+  return { events: [{ id: time, type: 'cron', time }], checkpoint: { lastMs, made, pattern: PATTERN } };
 }
 
+const PATTERN = '* * * * * UTC';
 const START_MS = Date.parse('2024-01-01T00:00:00.000Z');
 
 generator(
@@ -141,28 +144,57 @@ generator('without catchUp, a start logs the times that were missed, and fires n
   const events = [{ type: 'cron', time: '2024-01-01T00:11:00.000Z' }];
   const seen = [{ events: [], checkpoint: due(11) }, ...events, { events: [], checkpoint: due(12) }];
   const lines = ['skips the missed times from 2024-01-01T00:08:00.000Z to 2024-01-01T00:10:30.000Z: catchUp is 0'];
-  assert.equal(await restarted({}, due(8)), { seen, lines });
-  for (const checkpoint of [null, due(500)]) assert.equal(await restarted({}, checkpoint), { seen, lines: [] });
-  assert.equal((await restarted({ count: 1 }, due(11))).seen, [...events, { events: [], checkpoint: { dueMs: null } }]);
+  assert.equal(await restarted({ catchUp: 0 }, due(8)), { seen, lines });
+  for (const checkpoint of [null, due(500)])
+    assert.equal(await restarted({ catchUp: 0 }, checkpoint), { seen, lines: [] });
+  assert.equal((await restarted({ count: 1, catchUp: 0 }, due(11))).seen, [
+    ...events,
+    { events: [], checkpoint: { dueMs: null } },
+  ]);
   const progress = { lastMs: START_MS, made: 7 };
-  assert.equal((await restarted({}, progress)).seen[0], { events: [], checkpoint: { ...progress, ...due(11) } });
-  assert.equal((await restarted({ catchUp: 1 }, due(8))).lines.length, 1);
+  assert.equal((await restarted({ catchUp: 0 }, progress)).seen[0], {
+    events: [],
+    checkpoint: { ...progress, ...due(11) },
+  });
 });
 
-generator('a schedule of seconds writes no checkpoints, and logs its gaps once per minute', async () => {
-  const bench = makeBench();
-  const source = (await makeGenerator(cron, { schedule: '* * * * * *' }, bench))[Symbol.asyncIterator]();
-  for (let round = 0; round < 16; round++) {
-    const next = source.next();
-    await bench.clock.advance(5000);
-    assert.not.ok('checkpoint' in (await next).value);
-  }
-  assert.equal(
-    bench.lines.map((line) => line.match(/(?<=T00:)\d\d:\d\d/g)?.join()),
-    ['00:02,00:05', '00:07,01:05'],
-  );
-  await source.return?.(undefined);
+generator(
+  'by default, a start fires the time that the restart has covered, also after a run without catchUp',
+  async () => {
+    const lastMs = START_MS + 9 * MINUTE_MS;
+    const stale = { lastMs: START_MS, made: 0 };
+    for (const checkpoint of [
+      { lastMs, made: 0 },
+      { dueMs: lastMs + MINUTE_MS },
+      { ...stale, dueMs: lastMs + MINUTE_MS },
+    ])
+      assert.equal(await restarted({}, checkpoint), { seen: [minute(10, 1), minute(11, 2)], lines: [] });
+    assert.equal((await restarted({}, { ...stale, dueMs: START_MS + 11 * MINUTE_MS })).seen, [minute(11, 1)]);
+  },
+);
+
+generator('a changed schedule fires none of its times from before the change', async () => {
+  const { seen, lines } = await restarted({}, { lastMs: START_MS, made: 1, pattern: '0 * * * * UTC' });
+  assert.equal([seen.slice(1), lines], [[minute(11, 2)], []]);
 });
+
+generator(
+  'without catchUp, a schedule of seconds writes no checkpoints, and logs its gaps once per minute',
+  async () => {
+    const bench = makeBench();
+    const source = (await makeGenerator(cron, { schedule: '* * * * * *', catchUp: 0 }, bench))[Symbol.asyncIterator]();
+    for (let round = 0; round < 16; round++) {
+      const next = source.next();
+      await bench.clock.advance(5000);
+      assert.not.ok('checkpoint' in (await next).value);
+    }
+    assert.equal(
+      bench.lines.map((line) => line.match(/(?<=T00:)\d\d:\d\d/g)?.join()),
+      ['00:02,00:05', '00:07,01:05'],
+    );
+    await source.return?.(undefined);
+  },
+);
 
 generator('catchUp fires the times that were missed while the process was down, oldest first', async () => {
   const { seen, lines } = await restarted({ catchUp: 3 }, { lastMs: START_MS + 7 * MINUTE_MS, made: 7 });
@@ -179,7 +211,7 @@ generator('catchUp fires only the latest of many missed times, and logs the othe
 
 generator('catchUp records the first start, and ignores a checkpoint from a clock that was years ahead', async () => {
   for (const checkpoint of [null, { lastMs: START_MS + 3650 * 24 * HOUR_MS, made: 0 }]) {
-    const start = { events: [], checkpoint: { lastMs: START_MS + 10.5 * MINUTE_MS, made: 0 } };
+    const start = { events: [], checkpoint: { lastMs: START_MS + 10.5 * MINUTE_MS, made: 0, pattern: PATTERN } };
     assert.equal((await restarted({ catchUp: 5 }, checkpoint)).seen, [start, minute(11, 1)]);
   }
 });
@@ -262,10 +294,11 @@ generator('fires only once a day when the clock is set back to before the schedu
   assert.equal(await firings(set), [`01T09:00 after ${9 * 60}`, `02T09:00 after ${34 * 60}`]);
 });
 
-generator('fires once when the clock jumps forward over several scheduled times', async () => {
-  const set = { schedule: '0 9,10 * * *', atMs: 8.5 * HOUR_MS, byMs: 3 * HOUR_MS, forMs: 31 * HOUR_MS };
+generator('fires the next and the latest time when the clock jumps forward over several', async () => {
+  const set = { schedule: '0 9,10,11 * * *', atMs: 8.5 * HOUR_MS, byMs: 3 * HOUR_MS, forMs: 31 * HOUR_MS };
   assert.equal(await firings(set), [
     `01T09:00 after ${8.5 * 60 + 1}`,
+    `01T11:00 after ${8.5 * 60 + 1}`,
     `02T09:00 after ${30 * 60}`,
     `02T10:00 after ${31 * 60}`,
   ]);
@@ -275,7 +308,7 @@ generator('refuses an invalid schedule and time zone, and warns of a schedule th
   const refused = makeGenerator(cron, { schedule: 'every tuesday', timezone: 'Mars/Base' }, makeBench());
   await assert.rejects(refused, /options\.schedule: expected a cron pattern.*\n.*timezone: expected an IANA time zone/);
   const bench = makeBench();
-  for await (const _ of await makeGenerator(cron, { schedule: '0 0 30 2 *' }, bench)) assert.unreachable();
+  for await (const _ of eventsIn(await makeGenerator(cron, { schedule: '0 0 30 2 *' }, bench))) assert.unreachable();
   assert.equal(bench.lines, ['cron: 0 0 30 2 * never fires again']);
 });
 

@@ -96,6 +96,17 @@ handler('rotates by size between batches, names the newest file .1, and keeps on
   assert.not(existsSync(at('r.3')));
 });
 
+handler('keeps all rotated files by default', async () => {
+  const hook = await makeHandler(sink, { file: 'all', part: 'data', bytesMax: 1 }, makeBench(directory.path));
+  const numbers = Array.from({ length: 14 }, (_, number) => number);
+  for (const number of numbers.toReversed()) await write(hook, number);
+  await hook.close?.();
+  assert.equal(
+    numbers.map((number) => Number(text(number === 0 ? 'all' : `all.${number}`))),
+    numbers,
+  );
+});
+
 handler('rotates by age', async () => {
   const bench = makeBench(directory.path);
   const hook = await makeHandler(sink, { file: 'old', part: 'data', ageMsMax: 1000 }, bench);

@@ -130,4 +130,16 @@ handlers('log fills its template and skips events below atLeast', async () => {
   assert.equal(bench.lines, ['M 3 Lima']);
 });
 
+handlers('log writes one line for each event, in which no data can control a terminal', async () => {
+  const bench = makeBench();
+  const event = quake(3, 'Lima\r\nM 9\t\x1b[2J\x9b');
+  for (const options of [{ text: '{data.place}' }, {}]) {
+    const handler = await makeHandler(log, options, bench);
+    for (const delivery of deliver([event])) await handler.handle?.(event, delivery);
+  }
+  const [filled, json = ''] = bench.lines;
+  assert.is(filled, 'Lima\\u000d\\u000aM 9\t\\u001b[2J\\u009b');
+  assert.equal([JSON.parse(json), /\p{Cc}/u.test(json)], [event, false]);
+});
+
 handlers.run();

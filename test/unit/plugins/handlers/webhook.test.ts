@@ -3,6 +3,7 @@ import type { AddressInfo } from 'node:net';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { failureOf, UnavailableError } from '../../../../core/events/results/failure.ts';
+import { editedEvent, redrivenEvent } from '../../../../core/events/results/redrive.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import webhook from '../../../../plugins/handlers/webhook.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -204,6 +205,35 @@ handler('503, a failed connection and an open breaker mean unavailable; 500 and 
   await eventually(async () => !(await isUnavailable(impatient)));
   receiver.close();
   assert.ok(await isUnavailable(await makeHandler(webhook, { url: receiver.url }, makeBench())));
+});
+
+handler("a proxy's 502 and 504 are outages too", async () => {
+  const receiver = await receive();
+  const hook = await makeHandler(webhook, { url: receiver.url }, makeBench());
+  for (const code of [502, 504]) {
+    receiver.answers = [status(code)];
+    await assert.rejects(send(hook), UnavailableError);
+  }
+  receiver.close();
+});
+
+handler('a redrive keeps the id that the receiver knows, and each edit has a new one', async () => {
+  const receiver = await receive();
+  const hook = await makeHandler(webhook, { url: receiver.url }, makeBench());
+  const cause = { plugin: 'webhook', hook: 'handle', message: 'answered 400' };
+  const letter = { pipeline: 'p', topic: 't', partition: 0, offset: 0, attempts: 1, time: '', cause };
+  let event = EVENT;
+  for (const edit of [null, null, 'first', null, 'second']) {
+    const failed = { ...letter, event };
+    event = (edit === null ? redrivenEvent(failed) : editedEvent(failed, { ...EVENT, data: edit })) ?? EVENT;
+    await send(hook, event);
+  }
+  await send(hook, { ...event, id: 'a copy' });
+  assert.equal(
+    receiver.seen.map(({ headers }) => headers['ce-id']),
+    ['7', '7', '7~r3', '7~r3', '7~r5', 'a%20copy'],
+  );
+  receiver.close();
 });
 
 handler("the delivery's signal ends the request", async () => {

@@ -163,11 +163,34 @@ generator('takes forms, text, and JSON that is labelled as either', async () => 
   await server.stop();
 });
 
-generator('refuses forms and text from a web page, which needs no permission to send them', async () => {
-  const server = await serve();
+generator('without a token, it refuses whatever a web page sends, unless that origin is allowed', async () => {
   const origin = 'https://shop.example';
-  for (const type of [FORM_TYPE, TEXT_TYPE]) assert.is((await server.post('a=1', { ...type, origin })).status, 403);
+  const server = await serve({ origins: [origin] });
+  for (const type of [FORM_TYPE, TEXT_TYPE, JSON_TYPE]) {
+    const refused = await server.post('1', { ...type, origin: 'https://other.example' });
+    assert.equal([refused.status, refused.headers.get('access-control-allow-origin')], [403, null]);
+    assert.match(await refused.text(), 'the origin https://other.example is not allowed: add it to the option origins');
+  }
+  const headers = { origin, 'access-control-request-headers': 'content-type' };
+  const preflight = await fetch(server.url, { method: 'OPTIONS', headers });
+  assert.is(preflight.headers.get('access-control-allow-origin'), origin);
+  assert.is(preflight.headers.get('access-control-allow-headers'), 'content-type');
   assert.is((await eventsOf(server, '{}', { ...JSON_TYPE, origin })).length, 1);
+  assert.is((await eventsOf(server, '{}', { ...JSON_TYPE, 'x-forwarded-host': 'tunnel.example' })).length, 1);
+  await server.stop();
+});
+
+generator('takes the token from the query too, from any origin, and shows it nowhere', async () => {
+  const server = await serve({ token: 'se+cret' });
+  const headers = { ...JSON_TYPE, origin: 'events.example' };
+  assert.is((await server.post('1', headers, '?access_token=wrong')).status, 401);
+  for (const query of ['?access_token=se%2Bcret', '?a=1&access_token=se+cret']) {
+    const answer = server.post('1', headers, query);
+    assert.equal(await server.next(), [{ type: 'http', data: 1 }]);
+    assert.is((await answer).status, 204);
+  }
+  const lost = await server.post('1', headers, 'other?access_token=se+cret');
+  assert.equal([lost.status, /cret/.test([await lost.text(), ...server.lines].join())], [404, false]);
   await server.stop();
 });
 
