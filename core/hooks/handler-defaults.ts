@@ -19,7 +19,7 @@ export interface HandlerDefaults {
   readonly batchMax?: number | undefined;
   /** With `handleBatch`: how long a batch may wait to fill. Default 0. */
   readonly batchWaitMs?: number | undefined;
-  /** How failed events are retried. Default: 5 attempts. */
+  /** How failed events are retried. Default: 15 attempts in two to five minutes, and 5 quick ones for a request. */
   readonly retry?:
     | { readonly [Name in 'attempts' | 'delayMs' | 'maxDelayMs' | 'jitter' | 'unavailableMs']?: number | undefined }
     | undefined;

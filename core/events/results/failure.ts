@@ -252,12 +252,12 @@ const delay = (otherwise: number) => number({ min: 0, max: 2 ** 31 - 1, whole: t
 
 /** What the `retry` settings of events and tasks share. */
 export const RETRY_SETTINGS = {
-  /** Total number of attempts, including the first. 1: no retries. */
-  attempts: number({ min: 1, max: 1000, whole: true, otherwise: 5 }),
+  /** Total number of attempts, including the first. 1: no retries. The defaults last two to five minutes, but a request has 5 quick attempts. */
+  attempts: number({ min: 1, max: 1000, whole: true, otherwise: 15 }),
   /** Delay before the second attempt. It doubles with each further attempt. */
-  delayMs: delay(100),
+  delayMs: delay(500),
   /** Maximum delay. */
-  maxDelayMs: delay(10_000),
+  maxDelayMs: delay(30_000),
   /** Maximum fraction of the delay that is subtracted at random. */
   jitter: number({ min: 0, max: 1, otherwise: 0.5 }),
 };

@@ -27,6 +27,8 @@ import {
   type PipelineConfig,
   type StepConfig,
   type TopicConfig,
+  type WithWritten,
+  WRITTEN,
 } from '../../pipelines/base/config/pipeline-config.ts';
 import { TOPIC_SCHEMA_SETTINGS, type TopicSchemaConfig } from '../../pipelines/base/schemas/schema-settings.ts';
 import type { Sections } from './configuration.ts';
@@ -266,7 +268,7 @@ function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingV
   };
 }
 
-function handlingOf(given: HandlingValues): HandlingConfig {
+function handlingOf(given: HandlingValues): HandlingConfig & WithWritten {
   const { deadLetter, ...values } = complete(HANDLING_SETTINGS, given);
   return {
     ...values,
@@ -274,6 +276,7 @@ function handlingOf(given: HandlingValues): HandlingConfig {
     deadLetter: deadLetter?.topic === undefined ? null : { topic: deadLetter.topic },
     limits: NO_LIMITS,
     priorities: false,
+    [WRITTEN]: { retry: given.retry ?? {} },
   };
 }
 

@@ -29,10 +29,12 @@ import { eventCount, type PendingEvent } from '../../../core/events/scheduling/p
 import {
   causeOfGivenUp,
   decideAfterFailure,
+  type EventRetryPolicy,
   type GivenUp,
   givenUpBy,
   type Retry,
 } from '../../../core/events/scheduling/poison.ts';
+import type { OtherCalls } from '../../../core/events/scheduling/quick-retry.ts';
 import type { Scheduler } from '../../../core/events/scheduling/scheduler.ts';
 import { pauseMsOf } from '../../../core/events/scheduling/shared-limiter.ts';
 import { PendingTimer } from '../../../core/events/scheduling/timers.ts';
@@ -46,6 +48,7 @@ import { logFailure } from '../../events/shared/pipeline-log.ts';
 import { logRetry } from '../../events/shared/retry-log.ts';
 import { instantOf, type Seams } from '../../events/shared/seams.ts';
 import { announceCall } from '../../kit/call-starts.ts';
+import { quickRetryOf } from '../base/config/handler-defaults.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
 import { EventProgress, nameOfEvent } from '../base/handler/event-progress.ts';
 import type { EndListener, HandlerRunner, Run, RunSource } from '../base/handler/handler-runner.ts';
@@ -102,7 +105,9 @@ interface ExecutorOptions {
   readonly pipeline: string;
   /** The step to blame for failures that name no plugin. */
   readonly step: StepName;
-  readonly policy: Pick<HandlingConfig, 'retry' | 'onPoison' | 'onExpired'>;
+  readonly policy: HandlingConfig;
+  /** Only if a retry holds up other keys. */
+  readonly otherCalls?: OtherCalls;
   readonly scheduler: Scheduler;
   /** How many partitions the topic has now. Absent if a redrive need not return to the partition of a key. */
   readonly partitions?: () => number | undefined;
@@ -155,6 +160,7 @@ export class Executor implements RunSource, CommitListener {
   activeMs: number;
   readonly #options: ExecutorOptions;
   readonly #scheduler: Scheduler;
+  readonly #quickRetry: EventRetryPolicy;
   readonly #reports: EndListener | null | undefined;
   /** Events whose current attempt the hook `handling` has seen. */
   readonly #announced = new WeakSet<PendingEvent>();
@@ -168,6 +174,7 @@ export class Executor implements RunSource, CommitListener {
   constructor(options: ExecutorOptions) {
     this.#options = options;
     this.#scheduler = options.scheduler;
+    this.#quickRetry = quickRetryOf(options.policy);
     const reports = options.runner.watch && new EventReports(options);
     if (reports) options.runner.watch?.(reports);
     this.#reports = reports ?? options.runner.reports;
@@ -339,7 +346,10 @@ export class Executor implements RunSource, CommitListener {
     if (last === undefined) return events;
     this.activeMs = this.#now.elapsedMs;
     this.progress.movedMs = this.activeMs;
-    for (const event of events) event.started = this.#now;
+    for (const event of events) {
+      event.started = this.#now;
+      this.#options.otherCalls?.onStarted(event);
+    }
     announceCall(this.#options.pipeline);
     this.#options.gate?.onEventStarted(last, this.activeMs);
     if (this.#starting === null) return events;
@@ -416,6 +426,7 @@ export class Executor implements RunSource, CommitListener {
       else {
         this.outage = null;
         this.streaks.onSucceeded('handle');
+        this.#options.otherCalls?.onSucceeded(startMsOf(outcome.events[0]));
         this.#scheduler.index.succeededMs = nowMs;
         if (outcome.status === 'done') this.commitResult(outcome);
         else this.#onPlain(outcome.events);
@@ -600,7 +611,7 @@ export class Executor implements RunSource, CommitListener {
     const outage = event.failure?.outage ?? null;
     const next = decideAfterFailure(
       { kind: 'event', attempt, together, failure, outage, chance: seams.random(), nowMs: now.elapsedMs },
-      policy,
+      { retry: this.#retryAfterFailureOf(event), onPoison: policy.onPoison },
     );
     const retryInMs = next.type === 'retry' ? next.atMs - now.elapsedMs : null;
     this.streaks.onFailed('handle', { id: event.delivery.event.id, failure, retryInMs }, now.elapsedMs);
@@ -611,6 +622,14 @@ export class Executor implements RunSource, CommitListener {
     if (next.type === 'park' || next.type === 'stop') return this.#park(event, next.type, letter);
     const givenUp = { ...givenUpBy(next.type, letter, failure.message), thrown };
     if (isCrash || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp);
+  }
+
+  /** quick-retry.ts has the reasons. */
+  #retryAfterFailureOf(event: PendingEvent): EventRetryPolicy {
+    const { policy, runner, otherCalls } = this.#options;
+    const failsAlone = otherCalls?.onFailed(event, startMsOf(event));
+    const isQuick = failsAlone || event.delivery.replyId !== undefined || runner.order === 'partition';
+    return isQuick ? this.#quickRetry : policy.retry;
   }
 
   /** A long backoff moves the key's events to the index, with the attempt, so it survives a restart. */
@@ -801,6 +820,10 @@ export class Executor implements RunSource, CommitListener {
       for (const release of releases) release();
     };
   }
+}
+
+function startMsOf(event: PendingEvent | undefined): number {
+  return event?.started?.elapsedMs ?? -Infinity;
 }
 
 function nameOf({ delivery: { event, key } }: PendingEvent): string {

@@ -5,6 +5,8 @@
  */
 
 import { isSame } from '../../../../core/events/plan/differences.ts';
+import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
+import { QUICK_RETRY } from '../../../../core/events/scheduling/quick-retry.ts';
 import type { AttemptSettings } from '../../../../core/events/tasks/task-record.ts';
 import type { HandlerDefaults } from '../../../../core/hooks/handler-defaults.ts';
 import { readSetting } from '../../../../core/kit/config-problems.ts';
@@ -18,6 +20,7 @@ import {
   definableSettings,
   HANDLER_SETTINGS,
   type HandlerConfig,
+  type HandlingConfig,
   type WithWritten,
   WRITTEN,
 } from './pipeline-config.ts';
@@ -66,11 +69,20 @@ export function withDefaults(
 /** The `retry` and `timeoutMs` that the configuration sets explicitly. A job or a workflow has its own defaults for the rest. */
 export function configuredOf(config: HandlerConfig & WithWritten): AttemptSettings {
   const given = config[WRITTEN] ?? {};
-  const loaded = definableSettings(given);
   return {
-    timeoutMs: editsOf(config, loaded).timeoutMs ?? given.timeoutMs,
-    retry: { ...given.retry, ...editsOf(config.retry, loaded.retry) },
+    timeoutMs: editsOf(config, definableSettings(given)).timeoutMs ?? given.timeoutMs,
+    retry: setRetryOf(config),
   };
+}
+
+/** `retry` with the defaults of quick-retry.ts. */
+export function quickRetryOf(config: HandlingConfig & WithWritten): EventRetryPolicy {
+  return resolveSettings<EventRetryPolicy>({ ...config.retry, ...QUICK_RETRY }, setRetryOf(config));
+}
+
+function setRetryOf(config: HandlingConfig & WithWritten) {
+  const given = config[WRITTEN] ?? {};
+  return { ...given.retry, ...editsOf(config.retry, definableSettings(given).retry) };
 }
 
 /** A program may reload a copy of the running configuration with other values. */

@@ -25,7 +25,7 @@ export class ShadowCalls {
   ): Promise<ShadowCalls> {
     const { hooks, seams, aroundCall } = services;
     const reports = await CallReports.open({ pipeline, hooks, seams, remoteContexts: undefined });
-    const calls = new ShadowCalls(steps, { pipeline, retry: config.handling.retry, seams, aroundCall, reports });
+    const calls = new ShadowCalls(steps, { pipeline, handling: config.handling, seams, aroundCall, reports });
     if (runner.calls !== null) calls.#events.visit(runner.calls.events);
     return calls;
   }

@@ -16,13 +16,17 @@ import { type Failure, failureOf, timeoutFailure } from '../../../../core/events
 import { errorFrom } from '../../../../core/events/results/task-changes.ts';
 import type { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import { decideAfterFailure, type EventRetryPolicy, type Outage } from '../../../../core/events/scheduling/poison.ts';
+import { OtherCalls } from '../../../../core/events/scheduling/quick-retry.ts';
 import { type CallingStep, RemoteCallError, type ValueCall } from '../../../../core/hooks/step-calls.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
+import { resolveSettings } from '../../../../core/kit/resolve-settings.ts';
 import { Attempt, type Caller, type Ending } from '../../../events/shared/attempt.ts';
 import { logRetry } from '../../../events/shared/retry-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { announceCall } from '../../../kit/call-starts.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
+import { quickRetryOf } from '../../base/config/handler-defaults.ts';
+import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import { nameOfEvent } from '../../base/handler/event-progress.ts';
 import { errorOf } from '../../event-path/event-reports.ts';
 import type { CallReport, CallReports } from './call-reports.ts';
@@ -39,8 +43,7 @@ export type AroundCall = <Result>(
 
 export interface CallOptions {
   readonly pipeline: string;
-  /** That of the pipeline's `handling`. */
-  readonly retry: EventRetryPolicy;
+  readonly handling: HandlingConfig;
   readonly seams: Seams;
   readonly aroundCall?: AroundCall | undefined;
   readonly reports: CallReports;
@@ -93,7 +96,9 @@ export class CallSlots {
   /** The calls that have a slot. */
   readonly calls = new Set<Call>();
   readonly #options: SlotsOptions;
-  readonly #policy: Parameters<typeof decideAfterFailure>[1];
+  readonly #retry: EventRetryPolicy;
+  readonly #quickRetry: EventRetryPolicy;
+  readonly #otherCalls = new OtherCalls();
   readonly #caller: Caller<Call, unknown>;
   readonly #waiting = new Fifo<Call>();
   readonly #attempts = new Set<Attempt<Call, unknown>>();
@@ -104,12 +109,11 @@ export class CallSlots {
   readonly #counts = { waiting: 0, retried: 0, calls: 0, totalMs: 0 };
 
   constructor(step: CallingStep, options: SlotsOptions) {
-    const { seams } = options;
-    const own = Object.entries(step.retry).filter(([, value]) => value !== undefined);
+    const { seams, handling } = options;
     this.step = step;
     this.#options = options;
-    // The executor applies the pipeline's own `onPoison` to the event.
-    this.#policy = { retry: { ...options.retry, ...Object.fromEntries(own) }, onPoison: 'dead-letter' };
+    this.#retry = resolveSettings(handling.retry, step.retry);
+    this.#quickRetry = resolveSettings(quickRetryOf(handling), step.retry);
     this.#caller = {
       kind: 'call',
       timeoutMs: step.timeoutMs,
@@ -207,6 +211,7 @@ export class CallSlots {
     call.startedMs = this.#options.seams.clock.elapsedMs();
     call.stop = (reason) => attempt.abort(reason);
     this.#attempts.add(attempt);
+    this.#otherCalls.onStarted(call);
     call.report = this.#options.reports.begin(call);
     announceCall(this.#options.pipeline);
     attempt.run();
@@ -233,6 +238,7 @@ export class CallSlots {
     else {
       call.report?.end('done');
       streaks.onSucceeded(this.step.name);
+      this.#otherCalls.onSucceeded(call.startedMs);
       call.resolve(ending.value);
       this.#free(call);
     }
@@ -246,7 +252,12 @@ export class CallSlots {
     const failure = failureIn(ending);
     const nowMs = seams.clock.elapsedMs();
     const failed = { kind: 'call', attempt, together: 1, failure, outage, chance: seams.random(), nowMs } as const;
-    const next = decideAfterFailure(failed, this.#policy);
+    const isQuick = this.#otherCalls.onFailed(call, call.startedMs) || call.delivery.replyId !== undefined;
+    // The executor applies the pipeline's own `onPoison` to the event.
+    const next = decideAfterFailure(failed, {
+      retry: isQuick ? this.#quickRetry : this.#retry,
+      onPoison: 'dead-letter',
+    });
     const retryInMs = next.type === 'retry' ? next.atMs - nowMs : null;
     streaks.onFailed(this.step.name, { id: event.id, failure, retryInMs }, nowMs);
     const retried = failure.usesAttempt === false ? 'wait' : 'retry';

@@ -11,6 +11,7 @@
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
+import { OtherCalls } from '../../../../core/events/scheduling/quick-retry.ts';
 import { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -77,6 +78,7 @@ export class HandlerStage {
       step,
       // Nothing can be parked here.
       policy: { ...handler, onPoison: handler.onPoison === 'skip' ? 'skip' : 'dead-letter' },
+      otherCalls: new OtherCalls(),
       scheduler: this.#scheduler,
       runner,
       commits: { add, settle: () => {} },

@@ -183,7 +183,7 @@ async function makeCalls({ checked, intake }: OperatorParts, links: readonly Cha
   const { seams, hooks, aroundCall } = services;
   return new CallsAhead(calls, {
     pipeline,
-    retry: handling.retry,
+    handling,
     scheduler: intake.scheduler,
     seams,
     aroundCall,
