@@ -94,12 +94,12 @@ t('an old consumer finishes its running work, and the new one gets the rest', as
 t('only a second consumer in the same bundle gets the advice to use share', async () => {
   const [first, second] = [define(), define()];
   await Promise.all([first.start(), second.start()]);
-  const consume = (app: App, group: string) => app.consume('orders', { group }, () => {}).subscribe();
+  const consume = (app: App, group: string) => app.consume('orders', { group }, () => {}).subscribe({ error() {} });
   for (const app of [first, second]) consume(app, 'bundles');
   await logs('consumer bundles runs in two evaluations');
   for (const app of [second, second]) consume(app, 'twice');
-  await logs('consumer twice of topic orders has a second subscriber');
-  assert.not.match(lines.join(), 'consumer bundles of topic orders has a second subscriber');
+  await logs('consumer twice of topic orders cannot join its group: a second subscriber');
+  assert.not.match(lines.join(), 'consumer bundles of topic orders cannot join');
 });
 
 t('old code that subscribes again after a reload gets nothing', async () => {

@@ -112,7 +112,7 @@ remotely('a consumer gets what it had not acknowledged, after a restart of eithe
   await remote.close();
   remote = await connect();
   const rest = await firstValueFrom(
-    (await remote.consumer(payments, { group: 'report' })).deliveries$.pipe(take(20), toArray()),
+    (await remote.consumer(payments, { group: 'report', ack: 'auto' })).deliveries$.pipe(take(20), toArray()),
   );
   assert.equal(sorted([...saved, ...rest.map(({ event }) => event.data.euros)]), range(0, 60));
 });

@@ -105,7 +105,7 @@ t('a consumer commits only what it acknowledges, and its group continues after a
   await ended;
   await startWorker();
   const remote = await connectRuntime(`http://127.0.0.1:${ports[1]}`, { log });
-  const next = await remote.consumer(orders, { group: 'report' });
+  const next = await remote.consumer(orders, { group: 'report', ack: 'auto' });
   const rest = await firstValueFrom(next.deliveries$.pipe(take(30), toArray()));
   assert.equal(
     sorted(rest.map(({ event }) => event.data)),
@@ -121,7 +121,7 @@ t('a new group begins at the end, at an offset or at a time', async () => {
   const ofAda = (data: number) => ({ type: 'order', partitionkey: 'ada', data });
   await broker.publish(orders, range(0, 5).map(ofAda));
   const places = ['end', { offset: 3 }, { timeMs: 0 }, { timeMs: Date.now() + 3_600_000 }] as const;
-  const consumers = await Promise.all(places.map((from, at) => worker.consumer(orders, { group: `from-${at}`, from })));
+  const consumers = await Promise.all(places.map((from, at) => worker.consumer(orders, { group: `from-${at}`, from, ack: 'auto' })));
   await broker.publish(orders, ofAda(5));
   const firsts = await Promise.all(consumers.map((consumer) => firstValueFrom(consumer.deliveries$)));
   assert.equal(
@@ -132,7 +132,7 @@ t('a new group begins at the end, at an offset or at a time', async () => {
 
 t('members share a topic, whatever else their group reads, and a seek moves them all', async () => {
   const topics = [orders, orders, shipped];
-  const members = await Promise.all(topics.map((topic) => worker.consumer(topic, { group: 'shared' })));
+  const members = await Promise.all(topics.map((topic) => worker.consumer(topic, { group: 'shared', ack: 'auto' })));
   await eventually(
     () =>
       members

@@ -324,7 +324,7 @@ t('after --abort, consumers go on with the events that the move has held back', 
   await moveAll('log');
   const got: unknown[] = [];
   app.consume('orders', { group: 'books' }, ({ data }) => got.push(data)).subscribe();
-  const consumer = await app.consumer('orders', { group: 'audit' });
+  const consumer = await app.consumer('orders', { group: 'audit', ack: 'auto' });
   consumer.deliveries$.subscribe(({ event }) => got.push(event.data));
   await moveAll('log');
   assert.equal(got, []);
@@ -779,7 +779,7 @@ t('a move back accepts what an erase on Kafka took from the old copy, and does n
   await count('bob', 4);
   assert.equal([calls.length, await app.stateOf('counter', 'ada')], [7, undefined]);
   assert.match(await events('tail', 'orders', '--from', 'start'), /^0 ([^\n]*"bob"\n){4}$/);
-  const consumer = await app.consumer('orders', { group: 'audit' });
+  const consumer = await app.consumer('orders', { group: 'audit', ack: 'auto' });
   assert.is((await firstValueFrom(consumer.deliveries$)).offset, 3);
   await consumer.close();
 });

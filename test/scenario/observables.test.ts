@@ -71,7 +71,7 @@ observables(
     await first.close();
     await ended;
     assert.ok(got.length <= 13);
-    const second = await runtime.consumer('orders', { group: 'report' });
+    const second = await runtime.consumer('orders', { group: 'report', ack: 'auto' });
     const rest = await firstValueFrom(second.deliveries$.pipe(take(97), toArray()));
     assert.equal(
       rest.map(({ event }) => event.data),
@@ -105,7 +105,7 @@ observables('a typed consumer stops at an event that does not match, unless onIn
     [100, 'x', 300].map((cents) => ({ type: 'order', data: { cents } })),
   );
   const seen: unknown[] = [];
-  const strict = await runtime.consumer(orders, { group: 'report' });
+  const strict = await runtime.consumer(orders, { group: 'report', ack: 'auto' });
   const error = await strict.deliveries$
     .forEach(({ event }) => void seen.push(event.data.euros))
     .catch((thrown: unknown) => thrown);
@@ -114,6 +114,7 @@ observables('a typed consumer stops at an event that does not match, unless onIn
   await strict.close();
   const lenient = await runtime.consumer(orders, {
     group: 'report',
+    ack: 'auto',
     onInvalid: (_, { event }) => seen.push(event.data),
   });
   seen.push((await firstValueFrom(lenient.deliveries$)).event.data.euros);

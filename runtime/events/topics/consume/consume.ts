@@ -41,6 +41,9 @@ import type { OpenConsumer, OpenConsumers } from './open-consumers.ts';
 import { describeEvents, holdUpBy } from './stuck-groups.ts';
 import { readDelivery, reportInvalid } from './typed-deliveries.ts';
 
+const SECOND_SUBSCRIBER =
+  'a second subscriber in one app would get only a part of the events. Use share(), give it another group, or raise concurrency';
+
 /** What `consume` needs from a runtime. */
 export interface ConsumeHost {
   readonly consumers: OpenConsumers;
@@ -155,8 +158,10 @@ class Membership implements OpenConsumer {
     const { warn, evaluation } = this.#host;
     const earlier = others.filter((other) => other.#leaving.signal.aborted);
     const isSecond = others.some((other) => !earlier.includes(other) && other.#host.evaluation === evaluation);
-    if (isSecond && !this.#leaving.signal.aborted)
-      warn('has a second subscriber, and each gets only a part of the results: use share() to give all to both');
+    if (isSecond && !this.#leaving.signal.aborted) {
+      warnOfFailure(this.#host, this.#plan, 'cannot join its group', { message: SECOND_SUBSCRIBER });
+      throw new TypeError(`${this.#name} cannot join its group: ${SECOND_SUBSCRIBER}`);
+    }
     const stall = setTimeout(warn, STALL_MS, 'waits for the running work of its last subscription').unref();
     await Promise.race([Promise.all(earlier.map((other) => other.#ended)), untilAborted(this.#leaving.signal)]);
     clearTimeout(stall);

@@ -23,7 +23,8 @@ export interface ConsumerOptions {
   /** How many bytes to prefetch. */
   readonly prefetchBytes?: number;
   /**
-   * `manual` commits a delivery when you call its `ack`. `auto` commits it when you take the next one. Default `auto`.
+   * `manual` commits a delivery when you call its `ack`. `auto` commits it when you take the next one. A loop has the default
+   * `auto`. A subscriber has to choose.
    */
   readonly ack?: 'auto' | 'manual';
   /** With `ack: 'manual'`, delivery pauses while this many events are unacknowledged. Default 256. */

@@ -48,11 +48,11 @@ interface Reader {
   readonly closed: boolean;
 }
 
-const DEFAULT_ACK =
-  'commits each event as soon as its observable has emitted it, so a stop or a crash loses those that wait in concatMap or ' +
-  "other asynchronous work. Use consume(), which commits after the work, or set ack: 'auto' if the work is synchronous";
+const NO_ACK =
+  'needs the option ack for its observable, which cannot tell when your work has ended. Use consume(), which commits after the work. ' +
+  "Or set ack: 'manual' and call each delivery's ack(), or ack: 'auto' if the work is synchronous";
 const SECOND_READER =
-  'has a second subscriber, so each of them misses events. Operators such as partition subscribe twice: put share() before them';
+  'refuses a second subscriber, because each would miss events. Operators such as partition subscribe twice: put share() before them';
 const DROPPED =
   'has no subscriber any more, so it leaves its partitions and unacknowledged events to the rest of its group. ' +
   'To hand them over at once, close() it when its subscription ends';
@@ -79,8 +79,8 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   readonly topic: string;
   readonly group: string;
   /**
-   * The deliveries as a cold observable, for one subscriber at a time. An observable cannot wait for its subscriber, so
-   * use `ack: 'manual'` for asynchronous work: `auto` commits an event as soon as `next` returns.
+   * The deliveries as a cold observable, for one subscriber at a time. It needs the option `ack`, because an observable cannot wait
+   * for its subscriber. Use `manual` for asynchronous work: `auto` commits an event as soon as `next` returns.
    */
   readonly deliveries$: Observable<Item>;
   readonly #parts: ConsumerParts;
@@ -110,13 +110,13 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   #onRoom: (() => void) | null = null;
   #onIdle: (() => void) | null = null;
   #finishing: Promise<boolean> | null = null;
-  /** The newest subscriber, or loop with `ack: 'manual'`. */
+  /** The present or last subscriber, or loop with `ack: 'manual'`. */
   #reader: Reader | null = null;
   #seeks = 0;
   /** The delivery that the body of a loop works on, until it is reported as hanging. */
   #inLoop: { readonly delivery: Delivery; readonly beganMs: number } | null = null;
   #hasEnded = false;
-  readonly #warned = new Set<string>();
+  readonly #refusals = new Set<string>();
 
   /** Use `runtime.consumer`. */
   constructor(parts: ConsumerParts) {
@@ -270,25 +270,24 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     if (oldest !== undefined) this.#source.reportHoldUp(oldest, { events: 1, forMs: STALL_MS });
   }
 
-  #warnOnce(text: string): void {
-    if (!this.#warned.has(text)) this.#warn(text);
-    this.#warned.add(text);
+  /** `retry()` hides the error, so the log gets it once. Its repeats wait for a turn, or they would block the thread. */
+  async #refuse(text: string): Promise<never> {
+    if (this.#refusals.has(text)) await nextTurn();
+    else this.#warn(text);
+    this.#refusals.add(text);
+    throw new TypeError(`consumer ${this.group} of topic ${this.topic} ${text}`);
   }
 
-  /** With `ack: 'manual'`, the new reader replaces the last one, and starts with what that has not acknowledged. */
+  /** With `ack: 'manual'`, the new reader starts with what the last one has not acknowledged. */
   async #begin(reader: Reader): Promise<void> {
-    const last = this.#reader;
+    // An operator may subscribe again just before it unsubscribes.
+    await Promise.resolve();
+    if (reader.closed) return;
+    if (this.#reader?.closed === false) await this.#refuse(SECOND_READER);
     this.#reader = reader;
-    if (this.#isManual) this.#left = [...this.#unacked] as Item[]; // `#deliver` made them
-    if (last === null) return;
-    // An operator may subscribe again just before it unsubscribes. A whole turn later, a replaced reader has completed.
-    queueMicrotask(() => last.closed || this.#warnOnce(SECOND_READER));
-    // Otherwise `retry()` would block the thread for as long as an event fails.
+    // A second subscriber is refused before the first gets anything. And `retry()` does not block the thread while an event fails.
     await nextTurn();
-  }
-
-  #isReading(reader: Reader): boolean {
-    return !reader.closed && (reader === this.#reader || !this.#isManual);
+    if (this.#isManual && !reader.closed) this.#left = [...this.#unacked] as Item[]; // `#deliver` made them
   }
 
   #countLeft(): void {
@@ -306,15 +305,15 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
 
   /** Takes nothing ahead, because the next subscriber can begin at any moment, as with `retry()`. */
   async #emit(subscriber: Subscriber<Item>): Promise<void> {
-    if (this.#parts.options.ack === undefined) this.#warnOnce(DEFAULT_ACK);
+    if (this.#parts.options.ack === undefined) await this.#refuse(NO_ACK);
     await this.#begin(subscriber);
-    while (this.#isReading(subscriber) && (await this.#ready(PULL_MAX)) && this.#isReading(subscriber)) {
+    while (!subscriber.closed && (await this.#ready(PULL_MAX)) && !subscriber.closed) {
       const delivery = this.#left[0];
       if (delivery !== undefined && this.#mayDeliver(delivery)) {
         this.#open.add(delivery);
         subscriber.next(delivery);
         // An operator may have thrown.
-        if (!this.#isReading(subscriber)) break;
+        if (subscriber.closed) break;
         if (!this.#isManual) this.#noteHandled(delivery);
       }
       this.#left.shift();
@@ -328,7 +327,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     this.#readers.enter('loop');
     try {
       await this.#begin(loop);
-      while ((await this.#ready(PULL_MAX)) && this.#isReading(loop)) {
+      while (await this.#ready(PULL_MAX)) {
         const delivery = this.#left.shift();
         if (delivery === undefined || !this.#mayDeliver(delivery)) continue;
         this.#open.add(delivery);

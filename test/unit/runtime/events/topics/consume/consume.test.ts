@@ -105,10 +105,13 @@ t('a new group starts where from says', async () => {
   assert.equal(calls, ['a3@0']);
 });
 
-t('a second subscriber gets a warning that names share', async () => {
-  for (const half of partition(shop.consume('orders', { group: 'g' }, slow), Boolean)) half.subscribe({ error() {} });
+t('a second subscriber gets an error that names share', async () => {
+  const errors: unknown[] = [];
+  for (const half of partition(shop.consume('orders', { group: 'g' }, slow), Boolean))
+    half.subscribe({ error: (error) => errors.push(error) });
   await shop.advance(0);
-  assert.match(shop.lines.join('\n'), /has a second subscriber.*share\(\)/);
+  assert.is(errors.length, 1);
+  assert.match(String(errors[0]), /a second subscriber.*share\(\)/);
 });
 
 t('a wrong option throws at once, and an unknown topic is logged', async () => {

@@ -28,7 +28,7 @@ const source: DeliverySource = {
   ended: done(),
 };
 
-t('a subscriber that has not chosen an ack is warned once, and a loop never', async () => {
+t('a subscriber that has not chosen an ack gets an error that names consume, and a loop does not', async () => {
   for (const ack of [undefined, 'auto', 'manual'] as const) {
     const warnings: string[] = [];
     const options = { group: 'g', ...(ack && { ack }) };
@@ -42,9 +42,9 @@ t('a subscriber that has not chosen an ack is warned once, and a loop never', as
     });
     await collect(consumer);
     assert.is(warnings.length, 0);
-    await from(consumer).forEach(done);
-    assert.is(warnings.length, ack === undefined ? 1 : 0);
-    await consumer.deliveries$.forEach(done);
+    for (const deliveries$ of [from(consumer), consumer.deliveries$.pipe(retry(2))])
+      if (ack === undefined) await assert.rejects(deliveries$.forEach(done), /needs the option ack.*consume\(\)/);
+      else await deliveries$.forEach(done);
     assert.is(warnings.length, ack === undefined ? 1 : 0);
   }
 });
@@ -142,16 +142,27 @@ t('close() inside a loop or a subscriber commits the events before the current o
 });
 
 for (const ack of ['auto', 'manual'] as const)
-  t(`with ack ${ack}, a second subscriber gets a warning that names share, and a repeated one does not`, async () => {
-    const { consumer, send, warnings } = fed(ack);
+  t(`with ack ${ack}, a second subscriber gets an error that names share, and a repeated one does not`, async () => {
+    const { consumer, send, settled, warnings } = fed(ack);
     send(0, 1, 2);
     await consumer.deliveries$.pipe(take(1), repeat(2)).forEach(done);
     await firstValueFrom(merge(...partition(consumer.deliveries$.pipe(share()), Boolean)));
     assert.equal(warnings, []);
-    const both = merge(...partition(consumer.deliveries$, Boolean)).subscribe();
-    await eventually(() => warnings.length > 0);
-    both.unsubscribe();
-    assert.match(warnings.join(), /^consumer g of topic t has a second subscriber.*share\(\)/);
+    const both$ = merge(...partition(consumer.deliveries$, Boolean));
+    await assert.rejects(both$.forEach(done), /consumer g of topic t refuses a second subscriber.*share\(\)/);
+    assert.equal(settled, []);
+  });
+
+for (const ack of ['auto', 'manual'] as const)
+  t(`with ack ${ack}, the first subscriber gets every event while a second one is refused`, async () => {
+    const { consumer, send } = fed(ack);
+    const seen: number[] = [];
+    consumer.deliveries$.subscribe(({ offset }) => seen.push(offset));
+    send(0, 1);
+    await assert.rejects(consumer.deliveries$.pipe(retry(3)).forEach(done), /second subscriber/);
+    send(2);
+    await eventually(() => seen.length >= 3);
+    assert.equal(seen, [0, 1, 2]);
   });
 
 t('a consumer that waits at unackedMax logs the usual causes', async () => {
@@ -160,6 +171,7 @@ t('a consumer that waits at unackedMax logs the usual causes', async () => {
   mock.timers.enable({ apis: ['setTimeout'] });
   try {
     consumer.deliveries$.pipe(bufferCount(5)).subscribe();
+    await nextTurn();
     await nextTurn();
     mock.timers.tick(10_000);
   } finally {
