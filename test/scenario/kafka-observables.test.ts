@@ -121,7 +121,9 @@ t('a new group begins at the end, at an offset or at a time', async () => {
   const ofAda = (data: number) => ({ type: 'order', partitionkey: 'ada', data });
   await broker.publish(orders, range(0, 5).map(ofAda));
   const places = ['end', { offset: 3 }, { timeMs: 0 }, { timeMs: Date.now() + 3_600_000 }] as const;
-  const consumers = await Promise.all(places.map((from, at) => worker.consumer(orders, { group: `from-${at}`, from, ack: 'auto' })));
+  const consumers = await Promise.all(
+    places.map((from, at) => worker.consumer(orders, { group: `from-${at}`, from, ack: 'auto' })),
+  );
   await broker.publish(orders, ofAda(5));
   const firsts = await Promise.all(consumers.map((consumer) => firstValueFrom(consumer.deliveries$)));
   assert.equal(

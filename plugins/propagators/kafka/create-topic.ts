@@ -8,7 +8,7 @@ const CONFIG_REFUSALS: ReadonlySet<string | null> = new Set(['POLICY_VIOLATION',
 interface WantedConfigs {
   /** These decide what the topic keeps, or are the user's, so we never leave one out. They win over `timings`. */
   readonly settings: Configs;
-  /** These only decide how soon Kafka frees space. */
+  /** We can do without these, such as those that decide how soon Kafka frees space. */
   readonly timings: Configs;
 }
 

@@ -33,6 +33,16 @@ export const TIMINGS: Readonly<Record<OwnPurpose, Configs>> = {
   replies: { 'segment.ms': '600000' },
 };
 
+/** Kafka's default `max.message.bytes` is 1 MiB, plus the header of a batch. */
+const USUAL_BYTES_MAX = 1 << 20;
+const BATCH_HEADER_BYTES = 1024;
+
+/** Dead letters and waiting events are as large as events. A cluster may refuse this config too. */
+export function sizeLimitFor(eventBytesMax: number): Configs {
+  const bytes = Math.min(2 ** 31 - 1, eventBytesMax + BATCH_HEADER_BYTES);
+  return bytes <= USUAL_BYTES_MAX ? {} : { 'max.message.bytes': String(bytes) };
+}
+
 const CONTENTS: Readonly<Record<OwnPurpose, string>> = {
   state: 'state, timers, jobs, runs and waiting events',
   commits: 'the events of unfinished commits',

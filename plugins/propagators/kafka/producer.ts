@@ -55,6 +55,8 @@ interface ProducerOptions {
   readonly compression: CompressionAlgorithmValue;
   /** Bytes of a batch. */
   readonly eventBytesMax: number;
+  /** For our own topics, whose writers can do without a large record: after one is too large, `faultOf` refuses all of that size. */
+  readonly learnsLimit?: boolean;
 }
 
 /** The records of one partition, and how far they are written. */
@@ -77,6 +79,7 @@ export class KafkaWriter {
   /** Why the brokers have refused these events. */
   readonly #faults = new WeakMap<CloudEvent, string>();
   #partitioner = new Partitioner(1);
+  #refusedBytes = Infinity;
 
   constructor(cluster: KafkaCluster, options: ProducerOptions) {
     this.#cluster = cluster;
@@ -92,6 +95,7 @@ export class KafkaWriter {
   #faultIn(event: CloudEvent, record: PartitionedRecord): string | null {
     const { eventBytesMax } = this.#options;
     const bytes = bytesOf(record);
+    if (bytes >= this.#refusedBytes) return `it has ${bytes} bytes, which is above the topic's max.message.bytes`;
     return bytes <= eventBytesMax
       ? (this.#faults.get(event) ?? null)
       : `it has ${bytes} bytes, and the option eventBytesMax allows ${eventBytesMax}`;
@@ -173,6 +177,8 @@ export class KafkaWriter {
         work.fault = `topic ${this.#cluster.topic}: ${outcome}`;
         work.refused.push(first);
         if (first.event !== undefined) this.#faults.set(first.event, outcome);
+        if (this.#options.learnsLimit && outcome === faultOfCode('MESSAGE_TOO_LARGE'))
+          this.#refusedBytes = Math.min(this.#refusedBytes, bytesOf(first));
       }
     }
   }
@@ -227,6 +233,10 @@ export class PartitionGoneError extends KafkaRefusal {
 function badBatchFault(error: unknown): string {
   const code = kafkaCode(error);
   if (code === null || !BAD_BATCH.has(code)) throw error;
+  return faultOfCode(code);
+}
+
+function faultOfCode(code: string): string {
   return `Kafka refuses the record (${code}): check its size, key and time against the topic's settings`;
 }
 

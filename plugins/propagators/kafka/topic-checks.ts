@@ -12,6 +12,7 @@ import {
   OWN_TOPICS,
   type OwnPurpose,
   pairsOf,
+  sizeLimitFor,
   TIMINGS,
   type TopicFault,
 } from './own-topics.ts';
@@ -32,7 +33,8 @@ export interface NewTopic extends KafkaOptions {
 export function newTopicOf(options: KafkaOptions, purpose: OwnPurpose | 'events'): NewTopic {
   if (purpose === 'events') return { ...options, timings: {} };
   const needs = OWN_TOPICS[purpose];
-  return { ...options, ...needs, settings: { ...options.settings, ...needs.settings }, timings: TIMINGS[purpose] };
+  const timings = { ...TIMINGS[purpose], ...sizeLimitFor(options.eventBytesMax) };
+  return { ...options, ...needs, settings: { ...options.settings, ...needs.settings }, timings };
 }
 
 /**
@@ -62,7 +64,7 @@ export async function findOrCreate(
   const refused = await createWithTimings(options, create);
   if (refused.length > 0)
     cluster.context.log.info(
-      `topic ${cluster.topic}: the cluster refuses our ${refused.join(' and ')}, so its own default decides how soon old records are removed`,
+      `topic ${cluster.topic}: the cluster refuses our ${refused.join(' and ')}, so its own default applies`,
     );
   const layout = await cluster.layout();
   await claim?.take();

@@ -188,7 +188,7 @@ class KafkaTopic implements Propagator {
     this.#followers = new Followers(this.#cluster, options);
     const { znodes, restore } = groups;
     const [cluster, isState] = [this.#cluster, context.purpose === 'state'];
-    const writer = new KafkaWriter(cluster, options);
+    const writer = new KafkaWriter(cluster, { ...options, learnsLimit: isState || context.purpose === 'letters' });
     const producer = new IdempotentProducer(cluster, writer);
     this.#writer = writer;
     this.#producer = producer;

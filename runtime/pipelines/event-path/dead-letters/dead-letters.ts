@@ -114,8 +114,13 @@ export class DeadLetters {
       const cut = events.findIndex(({ data }) => propertiesOf(data).event === null);
       if (cut >= 0) throw notStored(lost[cut], `it is too large for topic ${topic?.name}`);
     }
+    const tooLarge = new Set<CloudEvent>();
     if (topic?.isDurable === true) {
-      await publishWithRetries(events, { topic, seams }, signal).catch((error: unknown) => {
+      const removeUnacceptable = async (left: readonly CloudEvent[]) => {
+        for (const event of left) if (canShrink(event, topic)) tooLarge.add(event);
+        return left.filter((event) => !tooLarge.has(event));
+      };
+      await publishWithRetries(events, { topic, seams, removeUnacceptable }, signal).catch((error: unknown) => {
         signal.throwIfAborted();
         warn(String(error));
       });
@@ -124,7 +129,9 @@ export class DeadLetters {
       for (const { message } of await topics.publishLater(later, signal)) warn(message);
     }
     signal.throwIfAborted();
-    for (const letter of lost) this.add(letter);
+    const again = new Set([...tooLarge].flatMap((event) => lost[events.indexOf(event)] ?? []));
+    for (const letter of lost) if (!again.has(letter)) this.add(letter);
+    if (again.size > 0) await this.write([...again], signal, { wholeOrFail });
   }
 
   /**
@@ -144,7 +151,8 @@ export class DeadLetters {
         if (topic === null || topic.faultOf(event) === null) return event;
       }
     }
-    return holding({ event: null, cause: letter.cause }, letter.cause);
+    const cause = { ...letter.cause, message: `${letter.cause.message} (${whereabouts(letter)})` };
+    return holding({ event: null, cause }, cause);
   }
 
   /** Creates the pipeline's own topic when it is first needed, unless that has just failed. Never rejects. */
@@ -275,6 +283,17 @@ function notStored(letter: DeadLetter | undefined, why: string): Error {
   const { id } = propertiesOf(letter?.event);
   const fix = 'Fix or delete the event at its source, and restart';
   return new Error(`the dead letter of event ${id} cannot be stored: ${why}. ${fix}: ${letter?.cause.message}`);
+}
+
+/** Whether the topic has just learned that this letter is too large. We ask about a copy, which has no other refusal yet. */
+function canShrink(event: CloudEvent, topic: Topic): boolean {
+  const { event: kept, record } = propertiesOf(event.data);
+  return (kept !== null || record !== undefined) && topic.faultOf({ ...event }) !== null;
+}
+
+function whereabouts({ topic, partition, offset }: DeadLetter): string {
+  const place = offset === null ? '' : `: it is at offset ${offset} of partition ${partition} of topic ${topic}`;
+  return `its event is too large to keep here${place}`;
 }
 
 function identityOf({ partition, offset, time, event, cause }: DeadLetter): string {
