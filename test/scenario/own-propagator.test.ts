@@ -109,7 +109,7 @@ t('emitted events that keep failing become dead letters, which can be redriven a
   const first = await testTopology(shop);
   broker.stop();
   await first.publish('sales', { type: 'sale', partitionkey: 'ada', data: [1, 2, 3] });
-  await first.advance(2000);
+  await first.advance(300_000);
   const { handled, deadLetters } = first.status().pipelines[0] ?? {};
   assert.equal([handled, deadLetters], [1, 3]);
   await first.close();
@@ -121,7 +121,7 @@ t('emitted events that keep failing become dead letters, which can be redriven a
 });
 
 for (const [guarantee, Refusal, attempts] of [
-  ['at-least-once', Error, 5],
+  ['at-least-once', Error, 15],
   ['at-least-once', NonRetryableError, 1],
   ['at-most-once', Error, 1],
 ] as const)
@@ -140,7 +140,7 @@ for (const [guarantee, Refusal, attempts] of [
     const { calls, shop } = countingShopOn(propagator);
     const topology = await testTopology(shop);
     await topology.publish('sales', { type: 'sale', data: [1, 2, 3] });
-    await topology.advance(60_000);
+    await topology.advance(300_000);
     const { deadLetters } = topology.status().pipelines[0] ?? {};
     assert.equal([calls.length, stored, triedAlone, deadLetters], [1, [1, 3], attempts, 1]);
     await topology.close();

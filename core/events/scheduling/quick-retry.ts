@@ -4,7 +4,9 @@
  * | work | why it is quick |
  * |---|---|
  * | a request | its caller waits, and gets the error |
- * | a batch of operators | they call no service |
+ * | a batch of operators, or an event of a job or a workflow | they call no service |
+ * | a result whose commit is refused | each attempt repeats work that is done |
+ * | a call that reports an outage | it uses no attempt, and should notice the outage's end soon |
  * | a call whose retry holds up other keys, while the calls for other values succeed | the service is up, so the value is the cause |
  *
  * What the user has set in `retry` applies to both kinds.

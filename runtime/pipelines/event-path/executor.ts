@@ -92,6 +92,8 @@ interface FailOptions {
   /** The event ends the process. `onFailure` is not called, because it may be the cause. */
   readonly isCrash?: boolean;
   readonly thrown?: Failure;
+  /** The call has succeeded, and its commit is refused. */
+  readonly isRefusal?: boolean;
 }
 
 interface SharedFailure extends FailOptions {
@@ -556,7 +558,7 @@ export class Executor implements RunSource, CommitListener {
     if (isFenced) this.#onFenced(commit);
     else if (error instanceof NoLettersTopicError) this.#awaitLettersTopic(commit, error);
     else if ('givenUp' in commit) this.#onFailureFailed(commit.events, commit.givenUp, failure);
-    else if (commit.events.length > 0) this.#fail(this.#eachOf(commit), failure);
+    else if (commit.events.length > 0) this.#fail(this.#eachOf(commit), failure, { isRefusal: true });
     else
       this.#options.seams.log.warn(
         `the result of ${commit.type === 'records' ? commit.what : 'a timed action'} was refused: ${failure.message}`,
@@ -602,7 +604,8 @@ export class Executor implements RunSource, CommitListener {
     this.#onFailureFailed([event], event.givenUp, failure);
   }
 
-  #afterFailedAttempt(event: PendingEvent, { failure, together, now, by, isCrash, thrown }: SharedFailure): void {
+  #afterFailedAttempt(event: PendingEvent, shared: SharedFailure): void {
+    const { failure, together, now, by, isCrash, thrown } = shared;
     const { policy, seams, timeline } = this.#options;
     timeline?.onFailed(event, failure.message);
     this.#announced.delete(event);
@@ -611,7 +614,7 @@ export class Executor implements RunSource, CommitListener {
     const outage = event.failure?.outage ?? null;
     const next = decideAfterFailure(
       { kind: 'event', attempt, together, failure, outage, chance: seams.random(), nowMs: now.elapsedMs },
-      { retry: this.#retryAfterFailureOf(event), onPoison: policy.onPoison },
+      { retry: this.#retryAfter(event, shared), onPoison: policy.onPoison },
     );
     const retryInMs = next.type === 'retry' ? next.atMs - now.elapsedMs : null;
     this.streaks.onFailed('handle', { id: event.delivery.event.id, failure, retryInMs }, now.elapsedMs);
@@ -625,10 +628,12 @@ export class Executor implements RunSource, CommitListener {
   }
 
   /** quick-retry.ts has the reasons. */
-  #retryAfterFailureOf(event: PendingEvent): EventRetryPolicy {
-    const { policy, runner, otherCalls } = this.#options;
+  #retryAfter(event: PendingEvent, { failure, isRefusal }: SharedFailure): EventRetryPolicy {
+    const { policy, runner, otherCalls, view } = this.#options;
     const failsAlone = otherCalls?.onFailed(event, startMsOf(event));
-    const isQuick = failsAlone || event.delivery.replyId !== undefined || runner.order === 'partition';
+    const callsNoService = runner.order === 'partition' || view?.runs !== undefined;
+    const isRequest = event.delivery.replyId !== undefined;
+    const isQuick = failsAlone || callsNoService || isRequest || isRefusal || failure.isUnavailable;
     return isQuick ? this.#quickRetry : policy.retry;
   }
 

@@ -40,6 +40,7 @@ import type { Clock, Handling, PluginLog, TaskHandler, Timer } from '../../../..
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
 import type { ZnodeReader } from '../../../../core/hooks/znode-definition.ts';
+import { isError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
@@ -418,5 +419,18 @@ function checkState(schema: LoadedHandler['state'], state: unknown, what: string
 }
 
 function whenReturned<Next>(value: unknown, next: (returned: unknown) => Maybe<Next>): Maybe<Next> {
-  return andThen(value, (returned) => andThen(withTopicNames(returned), next));
+  return andThen(value, (returned) => {
+    try {
+      const checked = andThen(withTopicNames(returned), next);
+      return checked instanceof Promise ? checked.catch(refuseResult) : checked;
+    } catch (error) {
+      return refuseResult(error);
+    }
+  });
+}
+
+/** The handler has done its work, and a retry would repeat it. */
+function refuseResult(error: unknown): never {
+  if (isError(error)) Reflect.set(error, 'retryable', false);
+  throw error;
 }

@@ -252,7 +252,8 @@ export class CallSlots {
     const failure = failureIn(ending);
     const nowMs = seams.clock.elapsedMs();
     const failed = { kind: 'call', attempt, together: 1, failure, outage, chance: seams.random(), nowMs } as const;
-    const isQuick = this.#otherCalls.onFailed(call, call.startedMs) || call.delivery.replyId !== undefined;
+    const failsAlone = this.#otherCalls.onFailed(call, call.startedMs);
+    const isQuick = failsAlone || call.delivery.replyId !== undefined || failure.isUnavailable;
     // The executor applies the pipeline's own `onPoison` to the event.
     const next = decideAfterFailure(failed, {
       retry: isQuick ? this.#quickRetry : this.#retry,

@@ -20,6 +20,7 @@ import { decideAfterFailure, UNAVAILABLE_MS } from '../../../../core/events/sche
 import type { ChainOutput } from '../../../../core/hooks/operator-chain.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
+import { quickRetryOf } from '../../base/config/handler-defaults.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import { givesUpResults } from './bad-results.ts';
 import { LoneWaits, type Wait } from './lone-waits.ts';
@@ -47,8 +48,8 @@ export class WaitingResults {
   #state: PartitionState | null = null;
   #by: Call['by'] = 'event';
 
-  constructor(handling: Pick<HandlingConfig, 'retry' | 'onPoison'>, seams: Seams) {
-    this.#handling = handling;
+  constructor(handling: HandlingConfig, seams: Seams) {
+    this.#handling = { retry: quickRetryOf(handling), onPoison: handling.onPoison };
     this.#unavailableMs = handling.retry.unavailableMs ?? UNAVAILABLE_MS;
     this.#seams = seams;
   }

@@ -35,9 +35,9 @@ for (const [what, error, text] of [
       const jobs = runsOf(topology, job);
       const { key } = await jobs.start(1);
       await topology.publish('plain', { type: 'a' });
-      await topology.advance(60_000);
+      await topology.advance(300_000);
       const found = await jobs.get(key);
-      assert.equal([found?.status, topology.deadLetters('plain').length, calls], ['failed', 1, 10]);
+      assert.equal([found?.status, topology.deadLetters('plain').length, calls], ['failed', 1, 5 + 15]);
       assert.match(String(found?.error), text);
     } finally {
       await topology.close();

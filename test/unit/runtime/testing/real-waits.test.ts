@@ -88,7 +88,7 @@ t('start, publish and injected hangs never wait', async () => {
   await topology.publish('orders', { type: 'order' });
   await topology.close();
   await open(defineHandler({ name: 'p', create: () => ({ handle() {} }) }));
-  topology.fail('p', { at: 'handler', with: 'hang', times: 5 });
+  topology.fail('p', { at: 'handler', with: 'hang', times: 15 });
   await topology.publish('p', { type: 'order' });
   await topology.advance(DAY_MS);
   assert.is(topology.deadLetters().length, 1);
