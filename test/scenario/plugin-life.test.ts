@@ -82,7 +82,7 @@ const LIFE: readonly (readonly [event: string, play: (kind: Kind) => Promise<str
 
 const DOWN = new UnavailableError('the service is down');
 /** Longer than all retries of an event. */
-const SETTLE_MS = 600_000;
+const SETTLE_MS = 900_000;
 
 const directory = makeTemporaryDirectory('plugin-life');
 let running: Pipelines | undefined;
