@@ -218,7 +218,9 @@ function isTyped(emitted: unknown): emitted is Pick<EmittedEvent, 'event'> & { r
 /** Names what was rejected: otherwise the failure would read as if the handled event were at fault. */
 function refusing<Value>(what: string, check: () => Maybe<Value>): Maybe<Value> {
   const refuse = (error: unknown): never => {
-    throw error instanceof EventDataError ? new TypeError(`${what} ${error.message}`) : error;
+    if (!(error instanceof EventDataError)) throw error;
+    // The handler has done its work, and a retry would repeat it.
+    throw Object.assign(new TypeError(`${what} ${error.message}`), { retryable: false });
   };
   try {
     const checked = check();

@@ -31,7 +31,10 @@ test('an alarm is raised as soon as it is too hot', async () => {
 });
 
 test('a failed reading is retried after 100 ms, and later ones of its key wait', async () => {
-  await start({ name: 'readings', topic: 'readings', handler: { ...HANDLER, retry: { delayMs: 100 } } }, ALARMS);
+  await start(
+    { name: 'readings', topic: 'readings', handler: { ...HANDLER, retry: { delayMs: 100, jitter: 0 } } },
+    ALARMS,
+  );
   topology.fail('readings', { at: 'handler' });
   await topology.play('readings', 'h-h', { h: HOT });
   await topology.expect('alarms', '----------(hh)|', { h: { type: 'alarm' } });
