@@ -9,7 +9,6 @@ import { start } from 'threadkeeper';
 
 const runtime = await start({
   config: {
-    strict: true,
     ensemble: { clientPort: 0, inMemory: true },
     pipelines: [
       {

@@ -13,7 +13,6 @@ const use = new URL('./plugins/cashier.js', import.meta.url).href;
 const handler = { use, threads: 0, onPoison: 'park', retry: { attempts: 2, delayMs: 10 } };
 const runtime = await start({
   config: {
-    strict: true,
     ensemble: { clientPort: 0, inMemory: true },
     pipelines: [{ name: 'till', topic: 'orders', handler }],
   },

@@ -18,9 +18,7 @@ const window = {
   aggregates: { mean: { by: 'mean', of: 'data' }, readings: { by: 'count' } },
 };
 const config = {
-  strict: true,
   ensemble: { clientPort: 0, dataDir },
-  propagator: 'log',
   pipelines: [
     {
       name: 'minutes',

@@ -10,7 +10,6 @@ import { start } from 'threadkeeper';
 
 const use = new URL('./plugins/greeter.js', import.meta.url).href;
 const content = (greeting: string) => ({
-  strict: true,
   ensemble: { clientPort: 0, inMemory: true },
   pipelines: [
     { name: 'greeter', topic: 'guests', handler: { use, threads: 0, options: { greeting } } },

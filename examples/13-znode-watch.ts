@@ -12,10 +12,8 @@ import { type Runtime, start } from 'threadkeeper';
 
 const dataDir = await mkdtemp(join(tmpdir(), 'threadkeeper-watch-'));
 const config = {
-  strict: true,
   ensemble: { clientPort: 0, dataDir },
   znodes: { '/stock': '' },
-  propagator: 'log',
   pipelines: [
     {
       name: 'stock',

@@ -12,7 +12,6 @@ const demo = [
 
 export default defineConfig({
   ensemble: { replicas: 1 },
-  propagator: 'log',
   topics: {
     readings: { dedupeMs: DAY_MS, keepHandledMs: DAY_MS },
     alerts: { retentionMs: 7 * DAY_MS },

@@ -7,7 +7,6 @@ export function shopConfig(options: { readonly paymentsUrl: string; readonly unp
   const customers = { use: new URL('./customers.ts', import.meta.url).href, options };
   const mailer = { use: new URL('./mailer.ts', import.meta.url).href, threads: 0 };
   return defineConfig({
-    strict: true,
     ensemble: { replicas: 1, clientPort: 0, dataDir: './data', ui: { port: 0 } },
     propagator: { use: 'log', options: { keepHandledMs: 7 * 86_400_000 } },
     timeline: { keepMs: 7 * 24 * 3_600_000 },

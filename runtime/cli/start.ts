@@ -1,7 +1,6 @@
 /** `threadkeeper start`: runs the ensemble and its pipelines until SIGTERM or Ctrl-C, then drains them and exits with 0. */
 
 // It has to see the terminal before that is closed.
-import { defaultMemoryNote } from '../app/config/topics.ts';
 import '../app/services/signals/terminal.ts';
 import { setTimeout as pause } from 'node:timers/promises';
 import { failureOf } from '../../core/events/results/failure.ts';
@@ -58,8 +57,6 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
       else unreported = ready;
     },
     onRunning: async (config, ports) => {
-      const note = defaultMemoryNote(config);
-      if (note !== null) log('info', note);
       if (unreported === null) return;
       // Once the process is ready, its clients may use up the file descriptors.
       await loadForCommands();

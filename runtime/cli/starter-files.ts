@@ -10,7 +10,6 @@ const WEEK_MS = 7 * 24 * 3_600_000;
 const configuration = (extension: string, data: string) => ({
   // With it, editors explain and check every setting.
   $schema: './node_modules/threadkeeper/docs/settings.schema.json',
-  strict: true,
   // With ZooKeeper's 100,000, the log of offsets would grow for months.
   ensemble: { dataDir: `./${data}`, snapCount: 1000 },
   propagator: { use: 'log', options: { keepHandledMs: WEEK_MS } },

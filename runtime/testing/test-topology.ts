@@ -86,7 +86,7 @@ export interface TestTopologyOptions {
   readonly plugins?: readonly unknown[];
   /** As for `defineApp`: each becomes a pipeline, whose options an entry of `pipelines` with its name can set. Default: none. */
   readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
-  /** As in the configuration. Default `memory`, or `log` with `handlers`. */
+  /** As in the configuration. Default `log`. */
   readonly propagator?: unknown;
   /** As in the configuration. Default: none. */
   readonly topics?: Readonly<Record<string, unknown>> | undefined;
@@ -444,7 +444,7 @@ export class TestTopology extends CoordinatedOperations {
    * subscription at a time.
    *
    * @example
-   * const shop = await testTopology({ propagator: 'log', topics: { orders: {} } });
+   * const shop = await testTopology({ topics: { orders: {} } });
    * const sizes = [];
    * shop.consume('orders', { group: 'bulk', batch: { max: 500, ms: 1000 } }, (events) => sizes.push(events.length)).subscribe();
    * await shop.publish('orders', [{ type: 'order' }, { type: 'order' }]);
@@ -648,6 +648,8 @@ async function readConfig(
   const cwd = directory.startsWith('file:') ? fileURLToPath(directory) : directory;
   const listed = await Promise.all((handlers ?? []).map((one) => readHandler(one, cwd)));
   const content = {
+    // A topology has no `strict` option, and must accept a configuration that turns it off.
+    strict: false,
     plugins,
     propagator,
     topics,

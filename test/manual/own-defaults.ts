@@ -8,7 +8,6 @@ import { HookTable } from '../../core/hooks/plugin-hooks.ts';
 import type { Field, Fields } from '../../core/kit/fields.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { taskOf } from '../../plugins/runs/attempts.ts';
-import { SECTIONS } from '../../runtime/app/config/configuration.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { adjustFor } from '../../runtime/app/start/define-app/app-config.ts';
 import { ENSEMBLE_SETTINGS } from '../../runtime/ensemble/replica/ensemble-config.ts';
@@ -33,11 +32,9 @@ async function defaultsOfApp(): Promise<readonly OwnDefault[]> {
   const options = { inline: {}, env: {}, cwd: import.meta.dirname };
   const handlers = [{ name: 'orders', topic: 'orders', use: './orders.js' }];
   const adjust = adjustFor({ handlers, plugins: [] }, await loadConfig(options));
-  const { strict } = (await loadConfig({ ...options, adjust })).config;
-  const { ensemble, pipelines, ...sections } = propertiesOf(adjust({}));
+  const { ensemble, pipelines } = propertiesOf(adjust({}));
   const { use: _, ...handler } = propertiesOf(propertiesOf([pipelines].flat()[0]).handler);
   return [
-    ...differing('in an app', SECTIONS, { ...sections, strict }),
     ...differing('in an app', ENSEMBLE_SETTINGS, ensemble),
     ...differing("for an app's worker threads", HANDLER_SETTINGS, handler),
   ];

@@ -197,6 +197,8 @@ export class PathRig<State = unknown> {
     this.#plugins.set(this.#lives, use);
     const retry = { attempts: 3, delayMs: 100, jitter: 0 };
     const inline = {
+      // Tests also run handlers with state on topics in memory.
+      strict: false,
       propagator: 'log',
       topics: { in: { ...topic } },
       pipelines: [{ name: 'p', topic: 'in', handler: { use, retry, ...settings }, ...pipeline }],

@@ -2,8 +2,10 @@
 
 import { fileURLToPath } from 'node:url';
 import type { Clock } from '../../core/hooks/steps.ts';
-import { loadConfig } from '../../runtime/app/config/load.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
+import { type LoadedConfig, loadConfig } from '../../runtime/app/config/load.ts';
 import { systemClock } from '../../runtime/events/shared/seams.ts';
+import type { StepConfig } from '../../runtime/pipelines/base/config/pipeline-config.ts';
 import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
 import { MapZnodes } from '../../runtime/testing/map-znodes.ts';
 
@@ -31,12 +33,23 @@ function chanceOfStart(): () => number {
   };
 }
 
+/** Pipelines without a runtime have no event log, so a topic that names no propagator is in memory. It may have state there. */
+export async function loadWithoutLog(inline: unknown, cwd = process.cwd()): Promise<LoadedConfig> {
+  const loaded = await loadConfig({ inline: { strict: false, ...propertiesOf(inline) }, env: {}, cwd });
+  const { pipelines, topics } = loaded.config;
+  const inMemory = <Place extends { readonly propagator: StepConfig }>(place: Place): Place =>
+    place.propagator.use === 'log' ? { ...place, propagator: { ...place.propagator, use: 'memory' } } : place;
+  const declared = Object.entries(topics).map(([name, topic]) => [name, inMemory(topic)] as const);
+  const flow = { pipelines: pipelines.map(inMemory), topics: Object.fromEntries(declared) };
+  return { ...loaded, config: { ...loaded.config, ...flow } };
+}
+
 export async function startTestPipelines(
   inline: unknown,
   znodes = new MapZnodes(),
   clock: Clock = systemClock,
 ): Promise<PipelinesUnderTest> {
-  const { config, directory } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
+  const { config, directory } = await loadWithoutLog(inline);
   const lines: string[] = [];
   const log = { info: (text: string) => void lines.push(text), warn: (text: string) => void lines.push(text) };
   const seams = { clock, random: chanceOfStart(), log };

@@ -2,7 +2,7 @@
  * Compares a configuration with what is stored, and says what it would repeat or leave behind, each with its fix.
  *
  * In: the changes of the catalog, with the leftovers counted. Out: mismatches, which are warnings, or refusals under `strict`.
- * An app that has not set `strict` may also lack a pipeline, unless that looks like a rename.
+ * A configuration that has not set `strict` may also lack a pipeline, unless that looks like a rename.
  */
 
 import { keyOfEntryRecord } from '../entries/stored-entries.ts';

@@ -59,17 +59,17 @@ export const SECTIONS = {
   /** For editors. `threadkeeper init` sets it. */
   $schema: derived(json()),
   /**
-   * Refuse likely mistakes instead of warning: a change that would repeat events or leave data behind, state on a topic in memory, and a
-   * consumer in a pipeline's group.
+   * Refuses a change that would repeat events or leave data behind, state on a topic in memory, and a consumer in a pipeline's group. With
+   * `false`, these only warn. A removed pipeline may keep its data, unless you set `true` yourself.
    */
-  strict: flag(false),
+  strict: flag(true),
   /** The replicas, their ports, files and limits. */
   ensemble: derived(written(ENSEMBLE_SETTINGS)),
   /** Znodes to create at startup, as strings by path. Existing znodes are never changed. */
   znodes: record(znodeText, znodePath),
   /** Plugins to load before the pipelines, in this order. Each is a path or a package name, or a `[name, options]` pair. */
   plugins: list(inPlace(plugin, NO_STEP)),
-  /** Carries the events of every topic that names no propagator: `log` on disk, or `kafka`. Default: `memory`. */
+  /** Carries the events of every topic that names no propagator: `log` on disk, `kafka` or `memory`. Default: `log`. */
   propagator: derived(step(STEP_SETTINGS)),
   /** Topics by name, with options that mean the same for `log` and `kafka`. A pipeline's topic needs no entry. */
   topics: record(written(TOPIC_SETTINGS), plainName()),

@@ -29,7 +29,8 @@ import { fillVariables, type Placeholders, secretFiller } from './variables.ts';
 /** Changes the content of an rc file before it is checked. */
 export type Adjust = (content: unknown) => unknown;
 
-const STRICT_IN_APPS = { strict: true, mayLackPipelines: true } as const;
+/** A rollback to code without a pipeline must start, so only an explicit `strict` refuses that. */
+const STRICT_BY_DEFAULT = { strict: true, mayLackPipelines: true } as const;
 
 export interface LoadOptions {
   /**
@@ -125,8 +126,7 @@ export async function inspectConfig(options: LoadOptions): Promise<{
     origins[section] = sections[section] === undefined ? 'default' : fileOrigin;
   }
   const config = deepFreeze({
-    strict: sections.strict ?? false,
-    ...(sections.strict === undefined && options.adjust !== undefined && STRICT_IN_APPS),
+    ...(sections.strict === undefined ? STRICT_BY_DEFAULT : { strict: sections.strict }),
     ensemble,
     znodes: sections.znodes ?? {},
     plugins: sections.plugins ?? [],

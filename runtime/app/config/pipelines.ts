@@ -164,6 +164,8 @@ function keyOrderProblems(pipelines: readonly PipelineConfig[]): Problem[] {
   });
 }
 
+const WITHOUT_EVENT_LOG = 'kafka, or memory if a restart may lose the events (set "propagator": its default is log)';
+
 /** The event log is on replicas of this process: what needs it, for a process that has none. */
 export function eventLogProblems(
   { pipelines, topics }: Pick<Config, 'pipelines' | 'topics'>,
@@ -174,7 +176,7 @@ export function eventLogProblems(
     return { origin, key, expected, found: `${found}, ${why}` };
   };
   const inLog = (topic: string, key: string, { use }: StepConfig): ConfigProblem[] =>
-    use === 'log' ? [problem(key, 'kafka, or memory', `log for the topic ${topic}`)] : [];
+    use === 'log' ? [problem(key, WITHOUT_EVENT_LOG, `log for the topic ${topic}`)] : [];
   return [
     ...Object.entries(topics).flatMap(([topic, { key, propagator }]) => inLog(topic, key, propagator)),
     ...pipelines.flatMap(({ topic, propagator, generator }, index) => {

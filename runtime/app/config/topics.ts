@@ -1,25 +1,23 @@
 /**
  * Decides which propagator each topic has, and with which options.
  *
- * A topic's entry in `topics` or one of its pipelines may name a propagator. Otherwise it has the top-level one, or `memory`. The
+ * A topic's entry in `topics` or one of its pipelines may name a propagator. Otherwise it has the top-level one, or `log`. The
  * options of its entry are translated for that propagator. Two places that say different things about one topic are a problem.
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { fieldOf, neededTopics } from '../../../core/events/plan/config-shape.ts';
+import { fieldOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { deadLetterTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { stepOf } from '../../pipelines/base/config/inline-plugin.ts';
-import type { Config, StepConfig, TopicConfig } from '../../pipelines/base/config/pipeline-config.ts';
+import type { StepConfig, TopicConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import type { Sections } from './configuration.ts';
 
 /** The caller adds the file. */
 export type Problem = Omit<ConfigProblem, 'origin'>;
 
-/** Marks the propagator that nobody has chosen. A symbol survives copies, and is not printed. */
-const BY_DEFAULT = Symbol('by default');
-const MEMORY: StepConfig = Object.freeze({ use: 'memory', options: undefined, [BY_DEFAULT]: true });
+const DEFAULT_PROPAGATOR: StepConfig = Object.freeze({ use: 'log', options: undefined });
 const KAFKA_POLICIES: Readonly<Record<string, string>> = { both: 'compact,delete' };
 /** The options that Kafka lacks, each with what to use there. */
 const NOT_ON_KAFKA: Readonly<Record<string, string>> = {
@@ -38,7 +36,7 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
       propagator: topic === name ? stepOf(propagator) : null,
     })),
   ].filter((place): place is TopicConfig => place.propagator !== null);
-  const chosen = named ?? { key: 'propagator', propagator: stepOf(sections.propagator) ?? MEMORY };
+  const chosen = named ?? { key: 'propagator', propagator: stepOf(sections.propagator) ?? DEFAULT_PROPAGATOR };
   const { use } = chosen.propagator;
   for (const { key, propagator } of others) {
     if (isDeepStrictEqual(propagator, chosen.propagator)) continue;
@@ -66,14 +64,6 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
     } else propagator = { ...propagator, options: withValue(propagator.options, path, wanted) };
   }
   return { key: chosen.key, propagator };
-}
-
-/** One line about the topics that are in memory only because nothing names their propagator; null if there are none. */
-export function defaultMemoryNote(config: Config): string | null {
-  const names = neededTopics(config).flatMap(({ name, propagator }) => (BY_DEFAULT in propagator ? name : []));
-  if (names.length === 0 || config.ensemble.inMemory) return null;
-  const durable = config.ensemble.connect === null ? 'log' : 'kafka';
-  return `these topics are in memory by default, so a crash loses their events: ${names.join(', ')}. Set "propagator" to "${durable}" to store them, or to "memory" if you mean it`;
 }
 
 /** Dead letters wait for a person, also after a pipeline that only reports them has "handled" them. */

@@ -12,10 +12,9 @@ import { exposuresOf } from '../../app/config/access/exposure.ts';
 import { clientOptionsOf } from '../../app/config/client-options.ts';
 import { kindOfFile } from '../../app/config/kind-of-file.ts';
 import { inspectConfig, type LoadedConfig, usablePart } from '../../app/config/load.ts';
-import { defaultMemoryNote } from '../../app/config/topics.ts';
 import { withPlaceholders } from '../../app/config/variables.ts';
 import { partitionProblems } from '../../app/services/catalog/partition-counts.ts';
-import { adjustFor, type CommandOptions, commandOptions } from '../../app/start/define-app/app-config.ts';
+import { type CommandOptions, commandOptions } from '../../app/start/define-app/app-config.ts';
 import { readSecurity } from '../../ensemble/security/read-security.ts';
 import { systemClock } from '../../events/shared/seams.ts';
 import { type Finding, lintPipelines, problemFinding } from '../../pipelines/base/config/lint.ts';
@@ -26,12 +25,8 @@ import { compareConfig } from './compare.ts';
 
 /** A plugin's name, as opposed to a path or a URL. */
 const PLUGIN_NAME = /^[\w-]+$/;
-const APP_HINTS = {
-  defaults:
-    'no app has started here, so the file was checked with the defaults of threadkeeper start. If it is for defineApp, whose topics are durable by default, add "propagator": "log", or start the app once',
-  plugins:
-    'no app has started here, so the plugins of defineApp({ plugins }) are unknown. If the file names one of them, start the app once, or name the file of that plugin instead',
-};
+const UNKNOWN_PLUGINS =
+  'no app has started here, so the plugins of defineApp({ plugins }) are unknown. If the file names one of them, start the app once, or name the file of that plugin instead';
 
 interface LintFlags extends ProcessFlags {
   readonly json: boolean;
@@ -40,7 +35,6 @@ interface LintFlags extends ProcessFlags {
 interface Linted {
   readonly file: string | null;
   readonly findings: readonly Finding[];
-  readonly note?: string | null;
   /** Of each pipeline from `definePipeline`. */
   readonly steps?: readonly (readonly [pipeline: string, steps: readonly string[]])[];
 }
@@ -48,7 +42,7 @@ interface Linted {
 /** @param files  empty: search for the configuration, as `start` does */
 export async function lintConfig(files: readonly string[], flags: LintFlags): Promise<ExitCode> {
   const { json } = flags;
-  const { file, findings, note, steps = [] } = await lint(files, flags);
+  const { file, findings, steps = [] } = await lint(files, flags);
   const errors = findings.filter(({ level }) => level === 'error');
   const warnings = findings.filter(({ level }) => level === 'warning');
   if (json)
@@ -58,7 +52,6 @@ export async function lintConfig(files: readonly string[], flags: LintFlags): Pr
           file,
           errors,
           warnings,
-          ...(note && { note }),
           ...(steps.length > 0 && { steps: Object.fromEntries(steps) }),
         },
         null,
@@ -70,7 +63,6 @@ export async function lintConfig(files: readonly string[], flags: LintFlags): Pr
       [...errors, ...warnings]
         .map(format)
         .concat(steps.map(([name, own]) => `steps    ${name}: ${own.join(' → ')}`))
-        .concat(note ? `note     ${note}` : [])
         .concat(summary(file, errors.length, warnings.length))
         .join('\n'),
     );
@@ -114,13 +106,12 @@ async function lint(files: readonly string[], flags: ProcessFlags): Promise<Lint
   const isComparable = problems.length === 0 && (file === null || kindOfFile(file) !== 'zoo.cfg');
   const stored =
     assumed.length > 0 ? [assumedFinding(origin, assumed)] : isComparable ? await storedFindings(loaded, flags) : [];
-  const hints = (await appHints(options, inspected, linted)).map((message): Finding => {
-    return { level: 'warning', code: 'unknown-app', origin, key: null, message };
-  });
+  const hints: readonly Finding[] = mayNameAppPlugin(options, loaded, linted)
+    ? [{ level: 'warning', code: 'unknown-app', origin, key: null, message: UNKNOWN_PLUGINS }]
+    : [];
   return {
     file,
     findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings, ...hints],
-    note: defaultMemoryNote(config),
     steps: config.pipelines.flatMap((one) => {
       const steps = definedSteps(one) ?? [];
       return steps.length === 0 ? [] : [[one.name, steps] as const];
@@ -128,26 +119,13 @@ async function lint(files: readonly string[], flags: ProcessFlags): Promise<Lint
   };
 }
 
-/**
- * Until an app has started here, nothing shows whether the file is an app's. So what `threadkeeper start` would refuse stays an error.
- * If an app might accept it, these hints say so.
- */
-async function appHints(
-  options: CommandOptions,
-  { loaded, problems }: Awaited<ReturnType<typeof inspectConfig>>,
-  findings: readonly Finding[],
-): Promise<readonly string[]> {
-  if (options.adjust !== undefined && options.assumed.length === 0) return [];
-  const hints: string[] = [];
-  if (options.adjust === undefined && problems.length > 0) {
-    const asApp = await inspectConfig({ ...options, adjust: adjustFor({ handlers: [], plugins: [] }, loaded) });
-    if (asApp.problems.length < problems.length) hints.push(APP_HINTS.defaults);
-  }
+/** Until an app has started here, nothing shows whether the file is an app's. So an unknown plugin stays an error, and gets a hint. */
+function mayNameAppPlugin(options: CommandOptions, { config }: LoadedConfig, findings: readonly Finding[]): boolean {
+  if (options.adjust !== undefined && options.assumed.length === 0) return false;
   const errors = findings.filter(({ level }) => level === 'error');
   const hasUnknownStep = errors.some(({ key }) => key?.endsWith('.use'));
-  const listsName = loaded.config.plugins.some(({ use }) => PLUGIN_NAME.test(use));
-  if (hasUnknownStep || (listsName && errors.some(({ code }) => code === 'plugin'))) hints.push(APP_HINTS.plugins);
-  return hints;
+  const listsName = config.plugins.some(({ use }) => PLUGIN_NAME.test(use));
+  return hasUnknownStep || (listsName && errors.some(({ code }) => code === 'plugin'));
 }
 
 function assumedFinding(origin: string, names: readonly string[]): Finding {

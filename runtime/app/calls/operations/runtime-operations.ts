@@ -661,7 +661,7 @@ export abstract class Operations {
    *
    * @example
    * const pipelines = [{ name: 'copy', topic: 'readings', operators: [{ use: 'map' }], to: 'copies' }];
-   * const meters = await testTopology({ propagator: 'log', pipelines });
+   * const meters = await testTopology({ pipelines });
    * await meters.publish('readings', [{ type: 'reading' }]);
    * await meters.reprocess('copy');
    * meters.events('copies').length; // → 2
@@ -688,7 +688,7 @@ export abstract class Operations {
    * @example
    * import { definePipeline } from 'threadkeeper/streams';
    * const visits = definePipeline('visits', (from) => from('pages').scan((count) => count + 1, 0).keep());
-   * const counting = await testTopology({ propagator: 'log', handlers: [visits] });
+   * const counting = await testTopology({ handlers: [visits] });
    * await counting.publish('pages', [{ type: 'view', partitionkey: 'ada' }]);
    * await counting.setState('visits', 'ada', { state: 7 });
    * (await counting.backfill(visits)).changed; // → 1

@@ -185,7 +185,7 @@ export class TopicPlaces {
     await Promise.all(Array.from(this.#consumers, hold));
   }
 
-  /** A program keeps topics on `log` by default, and the command in memory. So one may store events that the other never reads. */
+  /** A process with another configuration may have stored events under the same name. */
   async #reportUnread(config: Config): Promise<void> {
     const inMemory = [...topicsOf(config)].flatMap(([topic, { use }]) => (use === 'memory' ? topic : []));
     if (inMemory.length === 0 || this.#options.eventLog === null) return;

@@ -208,7 +208,7 @@ export type WithFiller = { readonly [FILL_SECRETS]?: FillSecrets };
 
 export interface Config {
   readonly strict: boolean;
-  /** @internal Set for an app that is strict only by default: a pipeline that its code lacks does not stop the start. */
+  /** @internal Set if it is strict only by default: a missing pipeline does not stop the start. */
   readonly mayLackPipelines?: true;
   /** Absent if the configuration has no such section. */
   readonly timeline?: ValuesOf<typeof TIMELINE_SETTINGS>;

@@ -2,8 +2,8 @@
 
 import { NEVER } from 'rxjs';
 import { defineHandler } from '../../../../core/hooks/define.ts';
-import { loadConfig } from '../../../../runtime/app/config/load.ts';
 import { MapZnodes, VirtualClock } from '../../../../runtime/app/testing.ts';
+import { loadWithoutLog } from '../../../support/pipelines.ts';
 // Loaded here, because the virtual clock does not wait for an import.
 import '../../../../runtime/pipelines/operations/maintenance/grow.ts';
 import { openBrokerGroups } from '../../../../runtime/events/topics/groups/broker-member.ts';
@@ -41,7 +41,7 @@ t.before.each(async () => {
   const inline = { pipelines: [{ name: 'p', topic: 'in', propagator: { use: broker.plugin }, handler: { use } }] };
   const processes = { ownId, readIds: async () => [ownId] };
   pipelines = await startPipelines({
-    ...(await loadConfig({ inline, env: {}, cwd: process.cwd() })),
+    ...(await loadWithoutLog(inline)),
     znodes,
     brokerGroups: async (seams, signal) => openBrokerGroups(withChildren(znodes), seams, signal, processes),
     sharing: { process: ownId, machine: 'one', neighbours: { ownId, onGone: () => () => {} } },

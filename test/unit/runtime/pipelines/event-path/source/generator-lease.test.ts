@@ -1,12 +1,11 @@
 /** A generator that other processes could run as well: it runs while its lease lasts, and moves no checkpoint after that. */
 
-import { loadConfig } from '../../../../../../runtime/app/config/load.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
 import type { GeneratorLease } from '../../../../../../runtime/pipelines/base/config/sharing.ts';
 import { type Pipelines, startPipelines } from '../../../../../../runtime/pipelines/pipelines.ts';
 import { eventually } from '../../../../../support/eventually.ts';
-import { testPlugin } from '../../../../../support/pipelines.ts';
+import { loadWithoutLog, testPlugin } from '../../../../../support/pipelines.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
 const leased = suite('pipeline/generator lease');
@@ -24,7 +23,7 @@ leased.after.each(async () => {
 async function begin(znodes: MapZnodes): Promise<Pipelines> {
   const generator = { use: testPlugin('counting-generator'), options: { count: 1_000_000_000, keys: 1 } };
   const inline = { pipelines: [{ name: 'numbers', topic: 'numbers', generator }] };
-  const { config, directory } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
+  const { config, directory } = await loadWithoutLog(inline);
   const log = { info: () => undefined, warn: () => undefined };
   const sharing = { process: 'one', machine: 'here', neighbours };
   pipelines = await startPipelines({ config, directory, znodes, sharing, seams: { ...SYSTEM_SEAMS, log } });

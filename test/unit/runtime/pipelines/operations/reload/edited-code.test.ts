@@ -4,9 +4,8 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Plan } from '../../../../../../core/events/plan/plan.ts';
 import { PluginError } from '../../../../../../core/kit/errors.ts';
-import { loadConfig } from '../../../../../../runtime/app/config/load.ts';
 import { eventually } from '../../../../../support/eventually.ts';
-import { type PipelinesUnderTest, startTestPipelines } from '../../../../../support/pipelines.ts';
+import { loadWithoutLog, type PipelinesUnderTest, startTestPipelines } from '../../../../../support/pipelines.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../../support/temporary-directory.ts';
 
@@ -173,7 +172,7 @@ t('a handler on the pool keeps running without its files if its replacement cann
   const inline = {
     pipelines: [{ name: 'p', topic: 't', handler: { use: write('new.mjs', MAKES_NOTHING), threads: 1 } }],
   };
-  const { config: wanted } = await loadConfig({ inline, env: {}, cwd: directory });
+  const { config: wanted } = await loadWithoutLog(inline, directory);
   await assert.rejects(under.pipelines.reload({ wanted }), /no database/);
   assert.is(await said(under), 'old');
 });
@@ -226,7 +225,7 @@ t('a handler whose file was moved, but not renamed, replaces the old one', async
   const use = write('b.mjs', saying("'b'"));
   rmSync(join(directory, 'a.mjs'));
   const inline = { pipelines: [{ name: 'p', topic: 't', handler: { use, threads: 0 } }] };
-  const { config: wanted } = await loadConfig({ inline, env: {}, cwd: directory });
+  const { config: wanted } = await loadWithoutLog(inline, directory);
   await under.pipelines.reload({ wanted });
   assert.is(await said(under), 'b');
 });

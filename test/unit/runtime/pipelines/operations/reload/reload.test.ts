@@ -1,11 +1,15 @@
 /** Reloads with topics in memory, where a lost event is lost for good. Reloads with the durable log are in test/scenario. */
 
 import { defineGenerator } from 'threadkeeper/plugin';
-import { loadConfig } from '../../../../../../runtime/app/config/load.ts';
 import type { PipelineStatus } from '../../../../../../runtime/app/index.ts';
 import type { ReloadOutcome } from '../../../../../../runtime/pipelines/operations/reload/reload.ts';
 import { eventually } from '../../../../../support/eventually.ts';
-import { type PipelinesUnderTest, startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
+import {
+  loadWithoutLog,
+  type PipelinesUnderTest,
+  startTestPipelines,
+  testPlugin,
+} from '../../../../../support/pipelines.ts';
 import { feed } from '../../../../../support/plugins/scripted-generator.ts';
 import { resetScript, script } from '../../../../../support/plugins/scripted-handler.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -35,7 +39,7 @@ async function reload(
   inline: { readonly pipelines: readonly unknown[]; readonly plugins?: readonly unknown[] },
   commit?: () => Promise<void>,
 ): Promise<ReloadOutcome> {
-  const { config: wanted } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
+  const { config: wanted } = await loadWithoutLog(inline);
   return await pipelines.reload({ wanted, ...(commit === undefined ? {} : { commit }) });
 }
 
