@@ -1,26 +1,24 @@
 /**
  * Finds and reads the configuration file.
  *
- * cosmiconfig searches and resolves `$import`, with our loader for every file, because its own know neither comments in JSON, nor UTF-16,
- * nor reloads. Its import and first search take about a third of an ensemble's start, so plain JSON is read without it.
+ * The search places and `$import` are cosmiconfig's, and it parses YAML. We don't use its explorer: that first runs a project's
+ * `.config/config.ts`, which may belong to another tool.
  */
 
-import { accessSync, constants, existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, extname, join, relative, resolve } from 'node:path';
-import type { PublicExplorer } from 'cosmiconfig';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { ConfigError, hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { parseJsonConfig } from '../../../core/kit/json-text.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
+import { importPath, merged, withCodeRebased } from './imports.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import type { ConfigReadOptions } from './rc-module.ts';
 
 const NAME = 'threadkeeper';
 const MODULES = ['.js', '.mjs', '.ts', '.cjs'];
 const RC = ['', '.json', '.yaml', '.yml', ...MODULES];
-/** cosmiconfig's own configuration, which may name more places, or hold ours under its name. It may also be in package.json. */
-const META_PLACES = ['package.yaml', ...RC.slice(1).map((extension) => `.config/config${extension}`)];
 /** Bytes of the largest file that a running process reads. */
 const CONFIG_BYTES_MAX = 4 << 20;
 
@@ -51,14 +49,13 @@ export async function findConfigFile(directory: string, reading: ConfigReadOptio
   const [manifestPath, ...others] = SEARCH_PLACES.map((place) => join(directory, place));
   const manifest = manifestPath !== undefined && existsSync(manifestPath) ? await contentOf(manifestPath, {}) : {};
   const first = has(manifest, NAME) ? manifestPath : others.find((path) => existsSync(path));
-  const hasMeta = has(manifest, 'cosmiconfig') || META_PLACES.some((place) => existsSync(join(directory, place)));
-  const readFirst = async () => (first === undefined ? null : await readConfigFile(first, reading));
-  if (!hasMeta && (first === undefined || kindOfFile(first) === 'json')) return await readFirst();
-  // cosmiconfig would skip a file that may not be read, and it refuses to start beside a package.json that only we can read.
-  const explorer = first === undefined || isReadable(first) ? await openExplorer(reading).catch(() => null) : null;
-  if (explorer === null) return await readFirst();
-  const found = await blaming(first ?? directory, () => explorer.search(directory));
-  return found === null ? null : { path: found.filepath, content: found.config ?? {} };
+  return first === undefined ? null : await readConfigFile(first, reading);
+}
+
+/** Where the relative paths of a file start. Those of a file in `.config/` start in its parent directory. */
+export function directoryOf(path: string): string {
+  const directory = dirname(path);
+  return directory.endsWith('.config') ? dirname(directory) : directory;
 }
 
 /** The file that a search would read, other than package.json. It is not read here, because importing a module runs its code. */
@@ -95,9 +92,7 @@ function filesIn(folder: string): readonly string[] {
 
 /** The files that a configuration includes by `$import`, directly or not. The search has refused circular imports. */
 async function importsOf(path: string): Promise<readonly string[]> {
-  const whole = await contentOf(path, {});
-  const own = has(whole, NAME) ? whole[NAME] : whole;
-  const paths = (has(own, '$import') ? [own.$import].flat() : []).map((name) => resolve(dirname(path), String(name)));
+  const paths = importsIn(await ownContentOf(path, {}), path);
   return [...paths, ...(await Promise.all(paths.map(importsOf))).flat()];
 }
 
@@ -108,68 +103,55 @@ async function importsOf(path: string): Promise<readonly string[]> {
 export async function readConfigFile(file: string, reading: ConfigReadOptions = {}): Promise<ConfigFile | null> {
   const path = resolve(file);
   checkFile(path, reading);
-  // cosmiconfig would read it a second time, which a pipe does not allow.
-  const whole = await contentOf(path, reading);
-  const isShared = basename(path) === 'package.json' || (has(whole, NAME) && META_PLACES.some(isAt(path)));
-  const content = isShared ? (has(whole, NAME) ? whole[NAME] : undefined) : whole;
+  const content = await ownContentOf(path, reading);
   if (content === undefined) return null;
-  if (!has(content, '$import')) return { path, content };
-  const found = await blaming(path, async () => await (await openExplorer(reading)).load(path));
-  return { path, content: found?.config };
+  const main = reading.directory ?? directoryOf(path);
+  return { path, content: await withImports({ path, content }, { reading, main, importers: [] }) };
 }
 
-async function openExplorer(reading: ConfigReadOptions): Promise<PublicExplorer> {
-  const { cosmiconfig, defaultLoaders } = await import('cosmiconfig');
-  const load = async (path: string): Promise<unknown> => {
-    const content = (await contentOf(path, reading)) ?? {};
-    const own = basename(path) === 'package.json' && has(content, NAME) ? content[NAME] : content;
-    // cosmiconfig takes a missing import for a missing configuration, and searches on.
-    for (const imported of has(own, '$import') ? [own.$import].flat() : []) {
-      if (typeof imported === 'string') checkImport(resolve(dirname(path), imported));
-    }
-    return mergeable(content);
-  };
-  const loaders = Object.fromEntries([...Object.keys(defaultLoaders), 'default'].map((kind) => [kind, load]));
-  return cosmiconfig(NAME, { searchPlaces: [...SEARCH_PLACES], loaders, cache: false, ignoreEmptySearchPlaces: false });
+/** Undefined for a package.json without our property. */
+async function ownContentOf(path: string, reading: ConfigReadOptions): Promise<unknown> {
+  const whole = await contentOf(path, reading);
+  if (basename(path) !== 'package.json') return whole;
+  return has(whole, NAME) ? whole[NAME] : undefined;
 }
 
-/** A copy, because cosmiconfig merges into the objects and lists of imported files, and a module's may be frozen or read again. */
-function mergeable(value: unknown): unknown {
-  if (Array.isArray(value)) return [...value];
-  if (!isPlain(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, mergeable(inner)]));
+interface Importing {
+  readonly reading: ConfigReadOptions;
+  /** Where the relative paths of the whole configuration start. */
+  readonly main: string;
+  /** The files through which this one is imported. */
+  readonly importers: readonly string[];
 }
 
-async function blaming<Result>(path: string, read: () => Promise<Result>): Promise<Result> {
-  try {
-    return await read();
-  } catch (error) {
-    if (error instanceof ConfigError) throw error;
-    throw fileError(path, { expected: 'a file that can be read', found: `an error: ${messageOf(error)}` });
+async function withImports({ path, content }: ConfigFile, { reading, main, importers }: Importing): Promise<unknown> {
+  if (!has(content, '$import')) return content;
+  const chain = [...importers, path];
+  const parts: unknown[] = [];
+  for (const origin of importsIn(content, path)) {
+    if (chain.includes(origin))
+      throw fileError(path, { expected: 'no circular import', found: [...chain, origin].join(' → ') });
+    checkFile(origin, { isAgain: true });
+    const written = await ownContentOf(origin, reading);
+    if (!isPlain(written)) throw fileError(origin, { expected: 'a configuration to import', found: 'none' });
+    const imported = { path: origin, content: withCodeRebased(written, { origin, own: directoryOf(origin), main }) };
+    parts.push(await withImports(imported, { reading, main, importers: chain }));
   }
+  const { $import: _, ...own } = content;
+  return [...parts, own].reduce((all, part) => merged(all, part));
+}
+
+function importsIn(content: unknown, path: string): readonly string[] {
+  return (has(content, '$import') ? [content.$import].flat() : []).map((name) => {
+    if (typeof name === 'string') return importPath(name, path);
+    const expected = 'a file or a package, or a list of them';
+    throw new ConfigError([{ origin: path, key: '$import', expected, found: JSON.stringify(name) }]);
+  });
 }
 
 function checkFile(path: string, { isAgain = false }: ConfigReadOptions): void {
   if (!existsSync(path)) throw fileError(path, { expected: 'a configuration file', found: 'no such file' });
   if (isAgain) checkSize(path);
-}
-
-function checkImport(path: string): void {
-  checkFile(path, { isAgain: true });
-  if (!isReadable(path)) throw fileError(path, { expected: 'a file that can be read', found: 'no permission' });
-}
-
-function isReadable(path: string): boolean {
-  try {
-    accessSync(path, constants.R_OK);
-    return statSync(path).isFile();
-  } catch {
-    return false;
-  }
-}
-
-function isAt(path: string): (place: string) => boolean {
-  return (place) => path.replaceAll('\\', '/').endsWith(`/${place}`);
 }
 
 function has<Key extends string>(value: unknown, key: Key): value is Readonly<Record<Key, unknown>> {

@@ -21,7 +21,7 @@ import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
 import { CONFIGURATION, LIVE_SECTIONS, type Sections } from './configuration.ts';
 import { CONFIG_FILE_VARIABLE, commentWarnings, readEnvironment, variableOf } from './environment.ts';
-import { type ConfigFile, fileError, findConfigFile, ignoredConfigFiles, readConfigFile } from './find.ts';
+import { type ConfigFile, directoryOf, fileError, findConfigFile, ignoredConfigFiles, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
 import { fillVariables, type Placeholders, secretFiller } from './variables.ts';
@@ -279,12 +279,6 @@ async function sourceFile(files: readonly string[], { cwd, log }: LoadOptions): 
   if (found !== null) return found;
   const expected = 'a property "threadkeeper" in this package.json';
   throw new ConfigError([{ origin: named, key: 'threadkeeper', expected, found: 'nothing' }]);
-}
-
-/** Relative paths in a file in `.config/` start in its parent directory. */
-function directoryOf(path: string): string {
-  const directory = dirname(path);
-  return directory.endsWith('.config') ? dirname(directory) : directory;
 }
 
 /** Checks flags or variables. Problems name the flag or variable. */

@@ -28,6 +28,8 @@ import { programFiles, textOf } from '../../pipelines/base/plugins/source-files.
 export interface ConfigReadOptions {
   /** Read a module again that this process may have imported before. */
   readonly isAgain?: boolean;
+  /** Where the relative paths of the configuration start. Default: the file's folder. */
+  readonly directory?: string;
   /** The plugins that run until the process ends. */
   readonly lasting?: readonly PluginSource[];
   /** Gets each import that keeps its old code. */

@@ -463,7 +463,8 @@ export class LiveConfig {
       throw fileError(path, { expected: 'an rc file: a zoo.cfg has no pipelines', found: 'a zoo.cfg' });
     const kept = new Set<string>();
     const onKept = (module: KeptModule): void => void kept.add(restartFor(module, loaded.directory));
-    const found = await readConfigFile(path, { isAgain: true, lasting: pipelines.lastingPlugins, onKept, log });
+    const reading = { isAgain: true, directory: loaded.directory, lasting: pipelines.lastingPlugins, onKept, log };
+    const found = await readConfigFile(path, reading);
     if (found === null) throw fileError(path, { expected: 'a property "threadkeeper" in it', found: 'nothing' });
     return { ...(await this.#complete(found.content ?? {}, path)), kept: [...kept] };
   }

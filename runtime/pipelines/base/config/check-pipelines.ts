@@ -238,7 +238,8 @@ async function checkPipeline(
     hasKeyState({ operators, handler }) &&
     propagator?.recipe.inMemory
   ) {
-    const expected = 'log or kafka, because the handler has state, which a restart would lose (strict). To accept that, set "strict": false';
+    const expected =
+      'log or kafka, because the handler has state, which a restart would lose (strict). To accept that, set "strict": false';
     problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: by.use });
   }
   const own = await checkSchedules(options, handler, { key, isTaken: from !== null }, problems);

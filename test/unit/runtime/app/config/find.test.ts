@@ -1,4 +1,5 @@
-import { mkdir, mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, realpath, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, extname, join } from 'node:path';
 import { getDefaultSearchPlaces } from 'cosmiconfig';
@@ -11,7 +12,7 @@ const find = suite('runtime/config/find');
 
 let directory = '';
 find.before.each(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'threadkeeper-find-'));
+  directory = await realpath(await mkdtemp(join(tmpdir(), 'threadkeeper-find-')));
 });
 find.after.each(async () => {
   await rm(directory, { recursive: true });
@@ -89,22 +90,59 @@ find('a missing, broken or circular import is an error, not a reason to search o
   await put('other.json', '{"a" 1}');
   await assert.rejects(findConfigFile(directory), /other\.json.*line 1/);
   await put('other.json', '{"$import": ".threadkeeperrc.yaml"}');
-  await assert.rejects(findConfigFile(directory), /Circular import/);
+  await assert.rejects(findConfigFile(directory), /no circular import/);
 });
 
-find("cosmiconfig's own configuration may name a place, or hold ours", async () => {
+find("another tool's configuration is neither run nor read", async () => {
   const cwd = process.cwd();
   process.chdir(directory);
   try {
-    await put('.config/config.json', '{"cosmiconfig": {"searchPlaces": ["etc/{name}.json"]}}');
-    await put('etc/threadkeeper.json', '{"a": 1}');
+    await put('.config/config.cjs', "require('node:fs').writeFileSync('has-run', '');");
+    await put('base.json', '{"a": 1}');
+    await put('.threadkeeperrc.yaml', '$import: ./base.json');
     assert.equal((await findConfigFile(directory))?.content, { a: 1 });
-    const path = await put('.config/config.json', '{"threadkeeper": {"a": 2}}');
-    assert.equal((await findConfigFile(directory))?.content, { a: 2 });
-    assert.equal((await readConfigFile(path, { isAgain: true }))?.content, { a: 2 });
+    assert.is(existsSync('has-run'), false);
   } finally {
     process.chdir(cwd);
   }
+});
+
+find('a list of addresses replaces the imported one, and other lists are concatenated', async () => {
+  const configOf = (name: string) => {
+    const propagator = { use: 'kafka', options: { brokers: [`${name}:9092`] } };
+    const ensemble = { servers: [{ id: 1, host: name }] };
+    return { ensemble, propagator, topics: { 'shop.orders': { propagator } }, plugins: [name] };
+  };
+  await put('staging.json', JSON.stringify(configOf('staging')));
+  const path = await put('production.json', JSON.stringify({ $import: './staging.json', ...configOf('production') }));
+  const content = { ...configOf('production'), plugins: ['staging', 'production'] };
+  assert.equal((await readConfigFile(path))?.content, content);
+});
+
+find("an imported file's paths of code start in its own folder, and its paths of data in the main one", async () => {
+  const configOf = (code: string) => ({
+    ensemble: { dataDir: './data' },
+    plugins: [code, [code, { file: './audit.log' }], 'a-package'],
+    topics: { orders: { propagator: code } },
+    pipelines: [
+      code,
+      { name: 'p', generator: { use: code, options: { use: './x' } }, operators: [code], handler: code },
+    ],
+  });
+  await put('node_modules/house-rules/package.json', '{ "main": "./rc.json" }');
+  await put('node_modules/house-rules/rc.json', JSON.stringify(configOf('./audit.mjs')));
+  await put('shared/base.json', '{ "$import": "house-rules" }');
+  const path = await put('rc.json', '{ "$import": "./shared/base.json" }');
+  assert.equal((await readConfigFile(path))?.content, configOf('./node_modules/house-rules/audit.mjs'));
+});
+
+find('an imported path of code that was written for the main folder is refused, with the path to write', async () => {
+  await put('audit.mjs', '');
+  await put('shared/base.json', '{ "plugins": ["./audit.mjs"] }');
+  const path = await put('rc.json', '{ "$import": "./shared/base.json" }');
+  await assert.rejects(readConfigFile(path), /base\.json.*write \.\.\/audit\.mjs/);
+  await put('shared/base.json', '{ "plugins": ["../audit.mjs"] }');
+  assert.equal((await readConfigFile(path))?.content, { plugins: ['./audit.mjs'] });
 });
 
 find('a changed CommonJS file is read again too', async () => {
