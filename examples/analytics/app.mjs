@@ -7,4 +7,4 @@ import { site } from './site.mjs';
 // The topic drops the ids that it knows, so you can repeat an import that was interrupted.
 const hits = { dedupeMs: 86_400_000, dedupeCount: HITS_MAX };
 
-export const app = defineApp({ handlers: [site], config: { topics: { hits } }, env: process.env });
+export const app = defineApp({ handlers: [site], config: { topics: { hits } } });

@@ -5,6 +5,7 @@ export {
   checkHistoryFiles,
   type DataDirectory,
   type DataDirectorySpec,
+  holdsData,
   MY_ID_ADVICE,
   makePrivateDirectory,
   myIdProblem,

@@ -361,16 +361,45 @@ t('a stream that cannot be read ends with an error event, and the page works beh
   assert.match(await (await page(consumed())).text(), 'body parser');
 });
 
-t('with config, it keeps its directory and warns that THREADKEEPER_DATA_DIR names another', async () => {
-  for (const name of ['data', 'volume'])
-    await withVariable('THREADKEEPER_DATA_DIR', join(cwd, name), async () => {
-      const app = defineApp({ cwd, config: {}, log: (_, text) => void lines.push(text) });
-      await app.start().finally(() => app.stop());
-      assert.is(lines.join().includes('THREADKEEPER_DATA_DIR is ignored'), name === 'volume');
-    });
-  assert.equal(readdirSync(cwd), ['data']);
-  await define({ config: {}, env: { THREADKEEPER_DATA_DIR: 'volume' } }).start();
-  assert.ok(existsSync(join(cwd, 'volume')));
+t('with config, it follows THREADKEEPER_DATA_DIR, unless config names a folder', async () => {
+  const run = async (config: Configuration) => {
+    const app = defineApp({ cwd, config, log: (_, text) => void lines.push(text) });
+    await app.start().finally(() => app.stop());
+  };
+  await withVariable('THREADKEEPER_DATA_DIR', 'volume', async () => {
+    await run({});
+    assert.equal([readdirSync(cwd), lines.filter((line) => line.includes('is ignored'))], [['volume'], []]);
+    await run({ ensemble: { dataDir: 'own' } });
+    assert.equal(readdirSync(cwd).sort(), ['own', 'volume']);
+    assert.match(lines.join(), 'THREADKEEPER_DATA_DIR is ignored');
+  });
+});
+
+t('with config, an empty THREADKEEPER_DATA_DIR is refused until the data has moved there', async () => {
+  const options = { cwd, config: { ensemble: { replicas: 1, clientPort: null } }, log() {} };
+  const first = await start(options);
+  await first.set('/kept', 1).finally(() => first.close());
+  await withVariable('THREADKEEPER_DATA_DIR', 'volume', async () => {
+    await assert.rejects(start(options), /THREADKEEPER_DATA_DIR.*move what is in .*data there/s);
+    await assert.rejects(defineApp(options).start(), /move what is in/);
+    fs.renameSync(join(cwd, 'data'), join(cwd, 'volume'));
+    const second = await start(options);
+    assert.is(await second.get('/kept').finally(() => second.close()), 1);
+  });
+});
+
+t("with config, the rc file's dataDir and backup refuse the start, unless config names a place", async () => {
+  const run = async (config: Configuration) => {
+    const app = defineApp({ cwd, config, log() {} });
+    await app.start().finally(() => app.stop());
+  };
+  writeRc({ ensemble: { dataDir: './volume', backup: { to: './nightly' } } });
+  await assert.rejects(run({}), /ensemble\.dataDir: expected the same in config.*ensemble\.backup: expected/s);
+  await run({ ensemble: { inMemory: true } });
+  await run({ ensemble: { dataDir: 'own' } });
+  writeRc({ ensemble: { dataDir: './data' } });
+  await run({});
+  assert.equal(readdirSync(cwd).sort(), ['.threadkeeperrc.json', 'data', 'own']);
 });
 
 t('with config, it warns that the rc file is not read, and only if there is one', async () => {
@@ -387,7 +416,7 @@ t('with config, it warns that the rc file is not read, and only if there is one'
 });
 
 t('start and joinRuntime warn of an ignored THREADKEEPER_DATA_DIR too, once', async () => {
-  const config = { ensemble: { replicas: 1, clientPort: 0 } };
+  const config = { ensemble: { replicas: 1, clientPort: 0, dataDir: 'own' } };
   for (const open of [start, joinRuntime])
     await withVariable('THREADKEEPER_DATA_DIR', 'volume', async () => {
       await (await open({ cwd, config, log: (_, text) => void lines.push(text) })).close();

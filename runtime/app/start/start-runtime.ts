@@ -20,12 +20,13 @@ import type { AppTarget } from '../calls/plugin-app/plugin-app.ts';
 import { exposuresOf, trustedClientsOf } from '../config/access/exposure.ts';
 import { projectOf } from '../config/build-output.ts';
 import type { Configuration } from '../config/configuration.ts';
-import { CONFIG_FILE_VARIABLE, unusedVariables, withoutSettings } from '../config/environment.ts';
+import { CONFIG_FILE_VARIABLE, unusedVariables } from '../config/environment.ts';
 import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from '../config/load.ts';
 import { eventLogProblems, followProblems } from '../config/pipelines.ts';
 import type { ContinuousBackup } from '../data/continuous-backup/continuous-backup.ts';
 import type { PrepareOptions } from '../data/continuous-backup/prepare.ts';
 import { startEnsemble } from '../services/ensemble/ensemble.ts';
+import { checkInlineData, DATA_DIR_VARIABLE, inlineEnvironment } from './inline-data.ts';
 
 /** The options of `start`. */
 export interface StartOptions {
@@ -100,36 +101,38 @@ export async function openOn(threads: StandbyThreads, options: StartOptions): Pr
 /** Loads the configuration, and completes the options. @throws ConfigError */
 export async function loadForStart(options: StartOptions, adjust?: Adjust): Promise<Omit<RuntimeOpenOptions, 'log'>> {
   const load = loadOptionsOf(options);
-  return { loaded: await loadUsable({ ...load, adjust }), start: { ...options, env: load.env, cwd: load.cwd } };
+  const loaded = await loadUsable({ ...load, adjust });
+  await checkInlineData(load, loaded, options.env !== undefined);
+  return { loaded, start: { ...options, env: load.env, cwd: load.cwd } };
 }
 
-/** Following the variables would change an existing program, and could move it away from its data. */
+/** It shows no value but a path, because others may be secrets. */
 export function warnOfIgnoredVariables(options: StartOptions, loaded: LoadedConfig): void {
   const { config, env, log = createLog('runtime') } = options;
   if (config === undefined) return;
   const { ensemble } = loaded.config;
   const unread = env === undefined ? process.env : { [CONFIG_FILE_VARIABLE]: env[CONFIG_FILE_VARIABLE] };
   for (const variable of unusedVariables(unread, [config?.ensemble, ensemble])) {
-    const advice = adviceOn(variable, options, ensemble);
+    const advice = loaded.origins['ensemble.dataDir'] === variable ? null : adviceOn(variable, options, ensemble);
     if (advice === null) continue;
     setLogFormat(ensemble.logFormat);
     log('warn', `${variable} is ignored because you pass config${advice}`);
   }
 }
 
-/** It shows no value but a path, because others may be secrets. @returns null if the variable would change nothing */
+/** @returns null if the variable would change nothing */
 function adviceOn(
   variable: string,
   { flags, cwd = '' }: StartOptions,
   { dataDir, inMemory }: EnsembleConfig,
 ): string | null {
   if (variable === CONFIG_FILE_VARIABLE) return '. To use that file, leave config out';
-  if (variable !== 'THREADKEEPER_DATA_DIR') return '. To use it, pass env: process.env';
+  if (variable !== DATA_DIR_VARIABLE) return '. To use it, pass env: process.env';
   const wanted = process.env[variable]?.trim();
   if (flags?.dataDir !== undefined || !wanted) return null;
   if (inMemory) return ', which keeps the data in memory';
   if (resolve(cwd, wanted) === dataDir) return null;
-  return `, so the data is in ${dataDir}. To use ${wanted}, stop the program, move the data there, and pass env: process.env`;
+  return `, which names ${dataDir}. To use ${wanted}, stop the program, move the data there, and remove dataDir from config`;
 }
 
 export function loadOptionsOf({ file, config, flags = {}, env, cwd = process.cwd(), log }: StartOptions): LoadOptions {
@@ -137,7 +140,7 @@ export function loadOptionsOf({ file, config, flags = {}, env, cwd = process.cwd
     file,
     inline: config,
     flags,
-    env: env ?? (config === undefined ? process.env : withoutSettings(process.env)),
+    env: env ?? (config === undefined ? process.env : inlineEnvironment({ inline: config, flags })),
     cwd,
     log,
   };

@@ -89,7 +89,7 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
   let isNew: boolean;
   try {
     for (const root of roots) locks.push(prepare(root, { onLost, onDeleted, now: wallMs }));
-    isNew = replicasIn(place.path).length === 0 && !fs.existsSync(`${place.path}/${VERSION_DIRECTORY}`);
+    isNew = !holdsData(place.path);
     // Check again: before the lock, another process could change the files.
     for (const peer of replicas) checkReplica(placeOf(peer), peer);
     if (!('single' in place.layout)) prepareEnsembleChange(ensembleChangeOf(place));
@@ -119,6 +119,11 @@ function ensembleChangeOf(place: DataDirectorySpec): EnsembleChange {
   const { path } = place;
   const { replicas: wanted, placeOf } = partsOf(place);
   return { path, onDisk: replicasIn(path), wanted, placeOf };
+}
+
+/** Whether a replica has stored anything there. */
+export function holdsData(path: string): boolean {
+  return replicasIn(path).length > 0 || fs.existsSync(`${path}/${VERSION_DIRECTORY}`);
 }
 
 /** The replicas that have a folder there. Empty for a new directory, and for that of a single server. */
