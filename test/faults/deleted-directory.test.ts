@@ -1,6 +1,6 @@
-/** The data directory is deleted under a runtime that a program embeds. This process is that program. */
-import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
-import { join } from 'node:path';
+/** The data directory is deleted or replaced under a runtime that a program embeds. This process is that program. */
+import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { joinRuntime, type Runtime, type StartOptions, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
@@ -93,6 +93,32 @@ t('a volume that was emptied stays empty, also with three replicas', async () =>
   await runtime.close();
   assert.equal(readdirSync(dataDir), []);
 });
+
+for (const [name, act] of Object.entries({ ...LAST_ACTS, 'a stop': (runtime: Runtime) => runtime.stop() })) {
+  t(`${name} writes nothing into a backup that has replaced the directory`, async () => {
+    const { dataDir, options } = setUp(`replaced, ${name}`);
+    const nightly = `${dataDir}.nightly`;
+    const first = await start(options);
+    await first.request('in', EVENT).finally(() => first.stop());
+    cpSync(dataDir, nightly, { recursive: true, filter: (path) => !basename(path).startsWith('.') });
+    const second = await start(options);
+    await second.request('in', EVENT);
+    const before = filesIn(nightly);
+    remove(dataDir);
+    renameSync(nightly, dataDir);
+    await Promise.allSettled([act(second)]);
+    await eventually(() => second.isStopping);
+    await second.close();
+    assert.equal(filesIn(dataDir), before);
+    const third = await start(options);
+    assert.is(await third.request('in', EVENT).finally(() => third.close()), 2);
+  });
+}
+
+function filesIn(folder: string): readonly string[] {
+  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort();
+  return paths.map((path) => `${path} ${statSync(join(folder, path)).mtimeMs}`);
+}
 
 t('a new directory inside a new dataLogDir does not count as deleted', async () => {
   const { options } = setUp('outer/data', { dataLogDir: join(directory.path, 'outer') });

@@ -4,7 +4,15 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import fs, { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type App, type AppOptions, defineApp, joinRuntime, NonRetryableError, start } from 'threadkeeper';
+import {
+  type App,
+  type AppOptions,
+  type Configuration,
+  defineApp,
+  joinRuntime,
+  NonRetryableError,
+  start,
+} from 'threadkeeper';
 import { defineHandler, defineTopic, fields, number } from 'threadkeeper/plugin';
 import { isolateApps, testTopology } from 'threadkeeper/testing';
 import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';

@@ -98,9 +98,16 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
     release();
     throw error;
   }
-  const guardedRoots = onDeleted === undefined ? [] : roots;
-  locks.push({ release: guardRoots(guardedRoots) });
-  return { isNew, placeOf: (peer) => ({ ...placeOf(peer), guardedRoots }), release };
+  const guardedRoots = onDeleted === undefined ? [] : locks.map(({ mark }) => mark);
+  const endGuard = guardRoots(guardedRoots);
+  return {
+    isNew,
+    placeOf: (peer) => ({ ...placeOf(peer), guardedRoots }),
+    release() {
+      endGuard();
+      release();
+    },
+  };
 }
 
 function partsOf({ path, logPath = path, layout }: DataDirectorySpec) {

@@ -64,6 +64,9 @@ interface OpenedStorage {
   readonly recovered: RecoveredState;
 }
 
+/** A guard outlasts its storage, because the thread has other writers. It ends when the thread is used for another replica. */
+let endGuard = (): void => {};
+
 /**
  * Opens and recovers a replica's files. A damaged history is moved aside, and fetched from the other replicas; a single
  * server fails instead, and keeps its files as they are.
@@ -71,7 +74,8 @@ interface OpenedStorage {
  */
 export function openReplicaFiles({ isAlone, log, onLogSynced, ...options }: ReplicaFilesOptions): OpenedStorage {
   const { place, settings } = options;
-  guardRoots(place.guardedRoots ?? []);
+  endGuard();
+  endGuard = guardRoots(place.guardedRoots ?? []);
   const files = { ...place, fileSystem: nodeFileSystem };
   const marksStop = (): boolean =>
     isAlone && settings.forceSync && nodeFileSystem.exists(`${place.replicaPath}/events`);

@@ -3,6 +3,8 @@
  * (ZooKeeper's dataDir and dataLogDir). Each contains a directory `version-2`.
  */
 
+import type { LockMark } from '../../kit/files/directory-lock.ts';
+
 export const VERSION_DIRECTORY = 'version-2';
 
 export interface ReplicaDirectories {
@@ -11,7 +13,7 @@ export interface ReplicaDirectories {
   /** Contains version-2 with the logs. May be the same as `replicaPath`. */
   readonly logPath: string;
   /** The locked directories whose deletion stops the runtime. See `guardRoots`. */
-  readonly guardedRoots?: readonly string[];
+  readonly guardedRoots?: readonly LockMark[];
 }
 
 /** The version-2 directories of the snapshots and the logs, which may be the same. */

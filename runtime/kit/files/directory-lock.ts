@@ -55,7 +55,15 @@ const STALE_AFTER_MS = 20_000;
 /** More than enough for processes that compete for the lock. */
 const ATTEMPTS_MAX = 1_000;
 
+/** What any thread needs to check that a lock is still in its place. */
+export interface LockMark {
+  readonly directory: string;
+  readonly path: string;
+  readonly content: string;
+}
+
 export interface DirectoryLock {
+  readonly mark: LockMark;
   /** Idempotent. */
   release(): void;
 }
@@ -100,6 +108,15 @@ export function refuseIfInUse(directory: string, now: number): void {
 /** False once the directory is deleted or emptied: a lock that was released stays in it. */
 export function hasLockFile(directory: string): boolean {
   return fs.existsSync(directory) && highestNumber(directory) > 0;
+}
+
+/** False once the directory is deleted, emptied, replaced or taken over. True if it cannot be read at the moment. */
+export function isInPlace({ path, content }: LockMark): boolean {
+  try {
+    return fs.readFileSync(path, 'utf8') === content;
+  } catch (error) {
+    return !['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error));
+  }
 }
 
 function refuseIfHeld(directory: string, number: number, now: number): void {
@@ -184,6 +201,7 @@ function hold(directory: string, number: number, me: ProcessIdentity, options: L
   const onGone = (): void => (isOvertaken(directory, number, me) ? options.onLost() : options.onDeleted?.());
   const stopWatching = options.onDeleted && watchDeletion(path, onGone);
   return {
+    mark: { directory, path, content: heldBy(me) },
     release() {
       stopWatching?.();
       for (const descriptor of descriptors.splice(0)) fs.close(descriptor, () => {});
@@ -223,11 +241,15 @@ function isOvertaken(directory: string, number: number, me: ProcessIdentity): bo
   }
 }
 
+function heldBy(me: ProcessIdentity): string {
+  return JSON.stringify({ ...me, released: false } satisfies Holder);
+}
+
 let temporaryCount = 0;
 
 /** @returns false if the file already exists @throws DirectoryInUseError */
 function createLock(directory: string, number: number, me: ProcessIdentity, { now }: LockOptions): boolean {
-  const content = JSON.stringify({ ...me, released: false } satisfies Holder);
+  const content = heldBy(me);
   try {
     if (!linkLock(directory, number, me, content)) writeLock(directory, number, content, now());
     return true;

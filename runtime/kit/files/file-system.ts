@@ -11,10 +11,10 @@
  */
 
 import fs from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { dirname, resolve, sep } from 'node:path';
 import { asError, hasCode } from '../../../core/kit/errors.ts';
 import { preciseMs } from '../clock.ts';
-import { hasLockFile } from './directory-lock.ts';
+import { isInPlace, type LockMark } from './directory-lock.ts';
 import { systemCodeOf } from './storage-errors.ts';
 
 export type SyncCallback = (error: Error | null) => void;
@@ -116,7 +116,8 @@ function syncWith(sync: (fd: number) => void, fd: number): void {
 const SYNCS_DIRECTORIES = process.platform !== 'win32';
 
 export const nodeFileSystem: FileSystem = {
-  open: (path, mode, permissions = 0o644) => fs.openSync(path, FLAGS[mode], permissions),
+  open: (path, mode, permissions = 0o644) =>
+    fs.openSync(mode === 'read' ? path : ownPath(path), FLAGS[mode], permissions),
   close: (fd) => fs.closeSync(fd),
   read: (fd, target, offset, length, position) => fs.readSync(fd, target, offset, length, position),
   write: (fd, source, offset, length, position) => fs.writeSync(fd, source, offset, length, position),
@@ -146,9 +147,12 @@ export const nodeFileSystem: FileSystem = {
       fs.closeSync(fd);
     }
   },
-  rename: (from, to) => fs.renameSync(from, to),
-  remove: (path) => fs.rmSync(path, { force: true }),
-  removeTree: (path, callback) => fs.rm(path, { recursive: true, force: true }, callback),
+  rename: (from, to) => fs.renameSync(from, ownPath(to)),
+  remove: (path) => fs.rmSync(ownPath(path), { force: true }),
+  removeTree(path, callback) {
+    if (mayWrite(path)) fs.rm(path, { recursive: true, force: true }, callback);
+    else queueMicrotask(() => callback(lostLockError(path)));
+  },
   list(path) {
     try {
       return fs.readdirSync(path);
@@ -165,18 +169,37 @@ export const nodeFileSystem: FileSystem = {
 /** A parent that we may not read, or whose file system has no syncs, as on a read-only image. */
 const UNSYNCABLE = ['EACCES', 'EPERM', 'EINVAL', 'EROFS', 'ENOTSUP'];
 
-/** One per thread, so that every caller of `makeDirectory` respects it. */
-const guardedRoots = new Set<readonly string[]>();
+/** By directory. One per thread, so that every caller respects it. */
+const guards = new Map<string, LockMark>();
 
 /**
- * Keeps this thread from creating folders in these locked directories once they are deleted or emptied. The next start
- * would refuse such remains, or take them for its data and not restore the backup.
+ * Keeps this thread from changing these directories once our lock is no longer in them. Their path may by then lead to a restored
+ * backup. In a deleted one, the next start would refuse our remains, or take them for its data and not restore the backup.
  * @returns a function that ends the guard
  */
-export function guardRoots(paths: readonly string[]): () => void {
-  const roots = paths.map((path) => resolve(path));
-  guardedRoots.add(roots);
-  return () => void guardedRoots.delete(roots);
+export function guardRoots(marks: readonly LockMark[]): () => void {
+  const roots = marks.map((mark) => [resolve(mark.directory), mark] as const);
+  for (const [root, mark] of roots) guards.set(root, mark);
+  return () => {
+    for (const [root, mark] of roots) if (guards.get(root) === mark) guards.delete(root);
+  };
+}
+
+/** False for a path in a guarded directory that has lost our lock. Ask it before you write without `nodeFileSystem`. */
+export function mayWrite(path: string): boolean {
+  const whole = resolve(path) + sep;
+  return [...guards].every(([root, mark]) => !whole.startsWith(root + sep) || isInPlace(mark));
+}
+
+/** @returns its argument @throws ENOENT unless this thread may write there */
+export function ownPath(path: string): string {
+  if (!mayWrite(path)) throw lostLockError(path);
+  return path;
+}
+
+function lostLockError(path: string): Error {
+  const message = `${path} is not written, because its data directory or its lock was deleted`;
+  return Object.assign(new Error(message), { code: 'ENOENT', syscall: 'open' });
 }
 
 /**
@@ -186,30 +209,20 @@ export function guardRoots(paths: readonly string[]): () => void {
 function makeDirectory(path: string, permissions?: number): void {
   const parent = dirname(path);
   if (parent === path) return;
-  if (!fs.existsSync(path)) makeParent(parent, makeDirectory);
+  if (!fs.existsSync(ownPath(path))) makeDirectory(parent);
   makeSubdirectory(path, permissions);
 }
 
 function makeUnsyncedDirectory(path: string, permissions?: number): void {
   const parent = dirname(path);
-  if (parent === path || fs.existsSync(path)) return;
-  makeParent(parent, makeUnsyncedDirectory);
+  if (parent === path || fs.existsSync(ownPath(path))) return;
+  makeUnsyncedDirectory(parent);
   unless(['EEXIST'], () => fs.mkdirSync(path, permissions));
-}
-
-function makeParent(path: string, make: (path: string) => void): void {
-  const isGuarded = [...guardedRoots].flat().includes(resolve(path));
-  if (!isGuarded) make(path);
-  else if (!hasLockFile(path))
-    throw Object.assign(new Error(`data directory ${path} or its lock was deleted`), {
-      code: 'ENOENT',
-      syscall: 'mkdir',
-    });
 }
 
 /** Like `makeDirectory`, but fails if the parent is missing. */
 export function makeSubdirectory(path: string, permissions?: number): void {
-  if (!fs.existsSync(path)) unless(['EEXIST'], () => fs.mkdirSync(path, permissions));
+  if (!fs.existsSync(path)) unless(['EEXIST'], () => fs.mkdirSync(ownPath(path), permissions));
   syncParent(nodeFileSystem, dirname(path));
 }
 

@@ -13,6 +13,7 @@ import { join } from 'node:path';
 import { formatSessionId, parseSessionId } from '../../../../core/kit/ids.ts';
 import type { Client } from '../../../client/client.ts';
 import type { SessionTicket } from '../../../client/session/session-link.ts';
+import { ownPath } from '../../../kit/files/file-system.ts';
 import { sessionsFolderOf } from '../../data/directory/join-folder.ts';
 
 export class DeadSessions {
@@ -30,7 +31,7 @@ export class DeadSessions {
     const ticket = { id, password };
     this.#added.set(file, ticket);
     quietly(() => {
-      fs.mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+      fs.mkdirSync(ownPath(this.#folder), { recursive: true, mode: 0o700 });
       fs.writeFileSync(file, password, { mode: 0o600 });
     });
     return () => void (this.#added.get(file) === ticket && this.#remove(file));

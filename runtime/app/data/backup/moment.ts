@@ -34,7 +34,7 @@ import { makeRendezvous } from '../../../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import type { EventLog, TopicLog } from '../../../events/topics.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
-import { nodeFileSystem, readSmallFile, replaceFile } from '../../../kit/files/file-system.ts';
+import { nodeFileSystem, ownPath, readSmallFile, replaceFile } from '../../../kit/files/file-system.ts';
 import { lacksHardLinks, systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { EVENTS_FOLDER } from '../directory/data-directories.ts';
@@ -284,7 +284,7 @@ export class MomentKeeper {
   #folderIn(directory: string): string {
     const folder = join(directory, LINKS_PREFIX + this.#id);
     if (this.#folders.has(folder)) return folder;
-    fs.mkdirSync(folder, { mode: 0o700 });
+    fs.mkdirSync(ownPath(folder), { mode: 0o700 });
     this.#folders.add(folder);
     checkHardLinks(directory, join(folder, 'probe'));
     return folder;

@@ -15,6 +15,7 @@ import { type ControlLink, exposeControl, openControl } from '../../../kit/bus/c
 import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
 import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { hasLockFile, refuseIfInUse } from '../../../kit/files/directory-lock.ts';
+import { mayWrite } from '../../../kit/files/file-system.ts';
 import { DirectoryInUseError } from '../../../kit/files/storage-errors.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
@@ -305,10 +306,11 @@ export class ContinuousBackup {
       this.#traffic = traffic;
       if (isLost) this.#safeAtMs = null;
       if (!isSuperseded) return problem;
-      // A deleted directory only looks superseded, and its lock stops the runtime.
-      if (!hasLockFile(this.#plan.dataDir)) return 'the data directory was deleted';
+      // A deleted or replaced directory only looks superseded, and its lock stops the runtime.
+      const { dataDir } = this.#plan;
+      if (!hasLockFile(dataDir) || !mayWrite(dataDir)) return 'the data directory was deleted';
       // As for a lost directory lock: two processes must not run the same handlers.
-      return wholeProcess().exitAtOnce(`data directory ${this.#plan.dataDir}: ${problem}`, this.#log);
+      return wholeProcess().exitAtOnce(`data directory ${dataDir}: ${problem}`, this.#log);
     } catch (error) {
       return messageOf(error);
     }

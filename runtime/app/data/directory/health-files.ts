@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import type { Field } from '../../../../core/kit/fields.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
+import { mayWrite } from '../../../kit/files/file-system.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { listFolderOf } from './handler-list.ts';
 
@@ -45,7 +46,7 @@ export class HealthFiles {
 
   /** Never creates the directory around its folder, which may just have been deleted. */
   write(name: string, value: unknown): void {
-    if (!fs.existsSync(dirname(this.#folder))) return;
+    if (!fs.existsSync(dirname(this.#folder)) || !mayWrite(this.#folder)) return;
     this.#attempt(() => {
       if (!fs.existsSync(this.#folder)) fs.mkdirSync(this.#folder, { mode: 0o700 });
       fs.writeFileSync(join(this.#folder, name), JSON.stringify(value), { mode: 0o600 });
@@ -53,7 +54,7 @@ export class HealthFiles {
   }
 
   remove(name: string): void {
-    this.#attempt(() => fs.rmSync(join(this.#folder, name), { force: true }));
+    if (mayWrite(this.#folder)) this.#attempt(() => fs.rmSync(join(this.#folder, name), { force: true }));
   }
 
   #attempt<Result>(action: () => Result): Result | undefined {
