@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { type Configuration, NonRetryableError, type PipelineSettings, type Runtime, start } from 'threadkeeper';
-import { defineHandler } from 'threadkeeper/plugin';
+import { defineGenerator, defineHandler } from 'threadkeeper/plugin';
 import { CATALOG_PATH } from '../../runtime/app/services/catalog/catalog-znodes.ts';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
@@ -264,6 +264,29 @@ t('a rename keeps the pause, the checkpoint, and the events between operators an
   );
   assert.equal((await now().client().getChildren('/threadkeeper/pipelines')).children, []);
 });
+
+for (const way of ['restart', 'reload'] as const) {
+  t(`a generator that is renamed by ${way} is refused, and continues from its checkpoint with formerly`, async () => {
+    const { configOf, a, b, topic, ...life } = await newLife();
+    const starts: unknown[] = [];
+    const generator = defineGenerator({
+      name: 'source',
+      async *generate(_options, { checkpoint }) {
+        starts.push(checkpoint);
+        yield { events: [{ type: 'item', data: 'first' }], checkpoint: 1 };
+      },
+    });
+    const reader = { name: 'reader', topic, handler: plain };
+    const as = (name: string, formerly?: string) =>
+      configOf([{ name, formerly, topic, generator }, reader], { strict: undefined });
+    await life.restart(as(a));
+    await eventually(() => handled.length === 1);
+    await assert.rejects(life[way](as(b)), new RegExp(`set "formerly": "${a}"`));
+    await life[way](as(b, a));
+    await eventually(() => starts.at(-1) === 1);
+    assert.is(starts.filter((start) => start !== 1).length, 1);
+  });
+}
 
 t('a rename by reload keeps the state of a topic in memory', async () => {
   const { configOf, restart, reload, a, b, topic } = await newLife();

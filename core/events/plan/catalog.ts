@@ -66,6 +66,7 @@ export interface WantedPipeline extends Place {
   /** It is from `definePipeline`. */
   readonly isDefined?: boolean | undefined;
   readonly isReader: boolean;
+  readonly hasGenerator?: boolean | undefined;
   /** Of its topic, if that has to be created. Null: the broker decides. */
   readonly partitions: number | null;
 }

@@ -47,16 +47,23 @@ export function newPipelinesIn(changes: readonly CatalogChange[]): readonly stri
   return changes.flatMap(({ before, wanted }) => (before === null && wanted?.isReader === true ? wanted.name : []));
 }
 
-/** @param unfinished  the names of the pipelines that this change removes, and that have open work or state */
+/** What is stored of the pipelines that a configuration lacks, as lists of their names. */
+interface MissingFacts {
+  /** This change removes them, and they have open work or state. */
+  readonly unfinished?: readonly string[];
+  /** Their generator has a checkpoint. */
+  readonly checkpointed?: readonly string[];
+}
+
 export function mismatchesOf(
   changes: readonly CatalogChange[],
-  unfinished: readonly string[] = [],
+  { unfinished = [], checkpointed = [] }: MissingFacts = {},
 ): readonly Mismatch[] {
   const missing = changes.flatMap(({ after, wanted }) => (wanted === null ? after : []));
   return changes.flatMap((change) => {
     const successors = unfinished.includes(change.after.name) ? newPipelinesIn(changes) : [];
     const left = leftBehind(change).map((one) => (change.wanted === null ? { ...one, successors } : one));
-    return [...renamed(change, missing), ...splitState(change), ...left];
+    return [...renamed(change, missing, checkpointed), ...splitState(change), ...left];
   });
 }
 
@@ -132,13 +139,19 @@ export function strayEvents(
   };
 }
 
-function renamed({ before, wanted }: CatalogChange, missing: readonly CatalogEntry[]): readonly Mismatch[] {
-  if (before !== null || wanted === null || !wanted.isReader) return [];
-  const { name, topic, key } = wanted;
-  const readers = missing.filter(({ earlier }) =>
-    earlier.some((one) => one.topic === topic && one.left?.hasRead !== false),
-  );
-  return readers.map(({ name: old }) => ({
+/** A new name would read again what an offset or a checkpoint of the old one has passed. */
+function renamed(
+  { before, wanted }: CatalogChange,
+  missing: readonly CatalogEntry[],
+  checkpointed: readonly string[],
+): readonly Mismatch[] {
+  if (before !== null || wanted === null) return [];
+  const { name, topic, key, isReader, hasGenerator = false } = wanted;
+  const hasRead = ({ earlier }: CatalogEntry): boolean =>
+    earlier.some((one) => one.topic === topic && one.left?.hasRead !== false);
+  const hasGenerated = (entry: CatalogEntry): boolean => entry.topic === topic && checkpointed.includes(entry.name);
+  const former = missing.filter((entry) => (isReader && hasRead(entry)) || (hasGenerator && hasGenerated(entry)));
+  return former.map(({ name: old }) => ({
     code: 'renamed-pipeline',
     pipeline: name,
     key: `${key}.name`,

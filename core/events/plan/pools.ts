@@ -39,10 +39,14 @@ export function ofOtherPools(changes: readonly CatalogChange[], { live, deployed
   const newTopics = configured.flatMap(({ before, wanted }) =>
     before === null && wanted?.isReader ? wanted.topic : [],
   );
+  const newSources = configured.flatMap(({ before, wanted }) =>
+    before === null && wanted?.hasGenerator ? wanted.topic : [],
+  );
   const related = deployed.filter((names) => configured.some(({ after }) => isAmong(after, names)));
   const isMissing = (entry: CatalogEntry): boolean => {
     // A new name on its topic would repeat its events.
     if (isAmong(entry, own) || newTopics.includes(entry.topic)) return true;
+    if (entry.place === null && newSources.includes(entry.topic)) return true;
     if (isAmong(entry, live)) return false;
     const hasAlwaysRunHere = related.length > 0 && related.every((names) => isAmong(entry, names));
     return hasAlwaysRunHere || placeOnKafka(entry) === null;

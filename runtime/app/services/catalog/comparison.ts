@@ -4,6 +4,7 @@
  * Topics are read only for a pipeline that has just left a place, so an ordinary start reads the catalog and nothing else.
  */
 
+import { posix } from 'node:path';
 import {
   type CatalogChange,
   type CatalogEntry,
@@ -22,6 +23,7 @@ import { isAmong, ofOtherPools, type PoolFacts } from '../../../../core/events/p
 import { type Field, flag, number, object, optional, text } from '../../../../core/kit/fields.ts';
 import { readMoves } from '../../../events/moves.ts';
 import { type Config, plainName } from '../../../pipelines/base/config/pipeline-config.ts';
+import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
 import { type CatalogReader, PLACE, readCatalog, type StoredCatalog } from './catalog-znodes.ts';
 import type { PartitionCount } from './partition-counts.ts';
 
@@ -35,6 +37,7 @@ export const WANTED_PIPELINE: Field<WantedPipeline> = object({
   isMerged: flag(false),
   isDefined: flag(false),
   isReader: flag(),
+  hasGenerator: flag(false),
   partitions: optional(number()),
 });
 
@@ -90,6 +93,7 @@ export function wantedBy(config: Config): readonly WantedPipeline[] {
       propagator: propagator.use,
       letters: dead === undefined ? null : { topic: dead, propagator: (topics.get(dead) ?? propagator).use },
       isReader: isReader(pipeline),
+      ...(pipeline.generator !== null && { hasGenerator: true }),
       partitions: typeof partitions === 'number' ? partitions : null,
     };
   });
@@ -128,7 +132,19 @@ export async function compareWithStored(
   }
   // Among pools, a removal beside an addition is no sign of a rename: the first start of each pool looks like that.
   const unfinished = poolFacts ? [] : await unfinishedIn(changes, inspector);
-  return { catalog, changes, kept, problems, mismatches: mismatchesOf(changes, unfinished) };
+  const checkpointed = await checkpointedIn(changes, znodes);
+  return { catalog, changes, kept, problems, mismatches: mismatchesOf(changes, { unfinished, checkpointed }) };
+}
+
+/** The missing pipelines that have a checkpoint. A generator for each machine or process has several. */
+async function checkpointedIn(changes: readonly CatalogChange[], znodes: CatalogReader): Promise<readonly string[]> {
+  if (!changes.some(({ before, wanted }) => before === null && wanted?.hasGenerator === true)) return [];
+  const names: string[] = [];
+  for (const { after } of changes.filter(({ wanted }) => wanted === null)) {
+    const { dir, base } = posix.parse(checkpointPath(after.storedName));
+    if ((await znodes.children(dir)).some((child) => child.startsWith(base))) names.push(after.name);
+  }
+  return names;
 }
 
 /** It reads whole state topics, so it asks only if a removal could be a rename. */
