@@ -288,6 +288,26 @@ for (const way of ['restart', 'reload'] as const) {
   });
 }
 
+t('by default, state outlasts a restart, a rename is refused, and a removal is not', async () => {
+  const { configOf, restart, a, b, topic } = await newLife();
+  const defaults = { strict: undefined, propagator: undefined };
+  const as = (name: string) => configOf([{ name, topic, handler: counter }], defaults);
+  // Until 0.2, its topic was in memory.
+  await restart({ ...as(a), strict: false, propagator: 'memory' });
+  await ask(topic, 'in memory');
+  await restart(as(a));
+  assert.is(await ask(topic, 'first'), 1);
+  await assert.rejects(restart(as(b)), new RegExp(`set "formerly": "${a}"`));
+  await restart(configOf([], defaults));
+  await restart(as(a));
+  assert.is(await ask(topic, 'second'), 2);
+});
+
+t('with connect, a configuration that has topics must name their propagator', async () => {
+  const config = { ensemble: { connect: broker.connectString }, topics: { orders: {} } };
+  await assert.rejects(start({ config, log() {} }), /expected kafka, or memory .*set "propagator"/);
+});
+
 t('a rename by reload keeps the state of a topic in memory', async () => {
   const { configOf, restart, reload, a, b, topic } = await newLife();
   const inMemory = { strict: false, propagator: 'memory' };

@@ -4,7 +4,7 @@
  */
 
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
-import { loadConfig } from '../../runtime/app/config/load.ts';
+import { loadWithoutLog } from '../support/pipelines.ts';
 import { Processes } from '../../runtime/app/services/processes/processes.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
@@ -60,7 +60,7 @@ async function startMember(
   const inline = {
     pipelines: Object.entries(generators).map(([topic, generator]) => ({ name: topic, topic, generator })),
   };
-  const { config, directory } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
+  const { config, directory } = await loadWithoutLog(inline);
   const pipelines = await startPipelines({
     config,
     directory,
