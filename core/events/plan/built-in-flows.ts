@@ -19,7 +19,7 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['sample', () => ({ keepsTime: true })],
   ['split', () => ({ reshapes: true, keepsTime: true })],
   ['tee', copying],
-  ['window', (options) => ({ ...timed(options), timeFrom: 'window-end', isEarly: String(options.early) === 'true' })],
+  ['window', windowing],
 
   ['cron', scheduled],
   ['file-tail', keyed],
@@ -97,6 +97,23 @@ function timed(options: Options): StepFlow {
   const { hold, late, idleMs } = options;
   const isHeld = hold == null ? late == null : String(hold) === 'true';
   return { ...discarding(options), isHeld, idleMs: idleMs == null ? null : Number(idleMs) };
+}
+
+const DAY_MS = 86_400_000;
+const ADDING_RULES: readonly unknown[] = ['count', 'sum', 'mean', 'percentile'];
+
+function windowing(options: Options): StepFlow {
+  const { early, tumbling, days, months, aggregates } = options;
+  const ofCalendar = months != null ? 28 * DAY_MS : days != null ? DAY_MS : undefined;
+  const spanMs = Number(propertiesOf(tumbling).sizeMs ?? ofCalendar);
+  const rules = aggregates == null ? ['count'] : Object.values(aggregates).map((rule) => propertiesOf(rule).by);
+  return {
+    ...timed(options),
+    timeFrom: 'window-end',
+    isEarly: String(early) === 'true',
+    addsUp: rules.some((rule) => ADDING_RULES.includes(rule)),
+    ...(spanMs > 0 && { spanMs }),
+  };
 }
 
 function routing({ rules, otherwise }: Options): StepFlow {

@@ -4,9 +4,10 @@
  * used twice, state by a field that the topic is not partitioned by.
  *
  * In: the pipelines. Out: warnings, by code and pipeline, each with the setting and what to do. What custom handlers emit and
- * programs publish is unknown here, and the messages say so.
+ * programs publish is unknown here, and the messages say so. If the configuration alone proves a mistake, it is sure, and a start refuses it.
  */
 
+import { BUILT_IN_FLOWS } from './built-in-flows.ts';
 import {
   type FlowShape,
   fieldOf,
@@ -40,6 +41,8 @@ interface ConfigWarning {
   /** The setting's full key. */
   readonly key: string;
   readonly message: string;
+  /** No events and no code of the user can make it right. */
+  readonly isSure?: boolean;
 }
 
 export function flowWarnings(
@@ -137,7 +140,10 @@ function withoutOutput(pipelines: readonly PipelineShape[]): readonly ConfigWarn
     // Each of its branches ends in `to` or `keep`.
     if (definedSteps(pipeline) !== null) return [];
     const message = 'the output of these operators has no destination: set a topic in `to`, or add a handler';
-    return [{ code: 'no-output', key: `pipelines[${index}].operators`, message }];
+    // An operator of the user may do its work itself.
+    const isBuiltIn = ({ use, inline, flow }: StepShape) => (inline ?? flow) === undefined && BUILT_IN_FLOWS.has(use);
+    const isSure = pipeline.operators.every(isBuiltIn) && sideOutputsOf(pipeline).length === 0;
+    return [{ code: 'no-output', key: `pipelines[${index}].operators`, message, isSure }];
   });
 }
 
@@ -156,9 +162,16 @@ function circles(pipelines: readonly PipelineShape[], code: 'endless-circle' | '
       code,
       key: keyOf(pipelines, start),
       message: `${describe(code)}: ${[...way, start.name].join(' → ')}`,
+      // A handler may expect its own dead letters.
+      isSure: code === 'endless-circle' && !pipelines.some((one) => way.includes(one.name) && mayDrop(one)),
     });
   }
   return warnings;
+}
+
+/** Whether its topic may drop an event that returns. A custom propagator may do anything. */
+function mayDrop({ propagator: { use, options } }: PipelineShape): boolean {
+  return !['log', 'kafka', 'memory'].includes(use) || fieldOf(options, 'dedupeMs') != null;
 }
 
 function describe(code: 'endless-circle' | 'dead-letter-circle'): string {

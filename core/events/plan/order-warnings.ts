@@ -8,6 +8,7 @@ export interface OrderWarning {
   readonly code: 'unordered-input' | 'window-time' | 'early-input';
   readonly key: string;
   readonly message: string;
+  readonly isSure?: boolean;
 }
 
 type Feeders = readonly Feeder<PipelineShape>[];
@@ -25,22 +26,34 @@ const hasWindowEnds: Quality = ({ timeFrom }) => (timeFrom === undefined ? undef
 /** A step that drops events may drop the early ones. */
 const hasEarlyResults: Quality = ({ isEarly, passesAll }) => (passesAll ? undefined : isEarly === true);
 
+/** The last of those windows in each longer one ends where that ends, and so counts in the next. */
+function hasEndsOfShorter({ spanMs: longMs = 0 }: StepFlow): Quality {
+  return ({ timeFrom, passesAll, spanMs = longMs }) => (passesAll && timeFrom === undefined ? undefined : spanMs < longMs);
+}
+
 export function orderWarnings(pipelines: readonly PipelineShape[]): readonly OrderWarning[] {
   const feeders = feedersOf(pipelines);
+  const keepingTime = feeders.filter(
+    ({ kind, pipeline }) => kind !== 'merge' || flowOf(pipeline.generator).merges?.every(({ time }) => time == null),
+  );
   const warnings: OrderWarning[] = [];
   for (const [index, { topic, operators }] of pipelines.entries()) {
     for (const [at, operator] of operators.entries()) {
       const key = `pipelines[${index}].operators[${at}]`;
-      const { needsOrder, isHeld, timeFrom } = flowOf(operator);
+      const flow = flowOf(operator);
+      const { needsOrder, isHeld, timeFrom, addsUp = false } = flow;
       const cause = needsOrder && !(isHeld && isDurable(pipelines, feeders, topic)) ? disorderOf(feeders, topic) : null;
       if (cause !== null) {
         const message = `${cause}, so on a backlog ${operator.use} may get events out of order: use the generator merge for that`;
         warnings.push({ code: 'unordered-input', key, message });
       }
-      const gets = (quality: Quality) => comesOut(quality, feeders, [topic], operators.slice(0, at));
+      const gets = (quality: Quality, from: Feeders = feeders) => comesOut(quality, from, [topic], operators.slice(0, at));
       if (timeFrom !== 'window-end') continue;
-      if (gets(hasWindowEnds)) warnings.push({ code: 'window-time', key, message: WINDOW_TIME });
-      if (gets(hasEarlyResults)) warnings.push({ code: 'early-input', key, message: EARLY_INPUT });
+      if (gets(hasWindowEnds)) {
+        const isSure = gets(hasEndsOfShorter(flow), keepingTime);
+        warnings.push({ code: 'window-time', key, message: WINDOW_TIME, isSure });
+      }
+      if (gets(hasEarlyResults)) warnings.push({ code: 'early-input', key, message: EARLY_INPUT, isSure: addsUp });
     }
   }
   return warnings;

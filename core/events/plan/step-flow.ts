@@ -37,6 +37,10 @@ export interface StepFlow {
   readonly timeFrom?: 'window-end' | 'part';
   /** @internal For `window`: it also emits its results so far. */
   readonly isEarly?: boolean;
+  /** @internal For `window`: how long its windows are at least, if each begins where the one before ends. */
+  readonly spanMs?: number;
+  /** @internal For `window`: an event that comes twice changes its result. */
+  readonly addsUp?: boolean;
   /** @internal For operators: regular expressions for the types by which it tells its inputs apart. */
   readonly selectsTypes?: readonly string[];
   /** @internal For a definition: the types of the events that it writes. */

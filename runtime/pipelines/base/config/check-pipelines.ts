@@ -7,7 +7,7 @@
 
 import { formerTopicProblems } from '../../../../core/compat/keep-names.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
+import { handlerPipelineOf, neededTopics, outputsOf, type StepShape } from '../../../../core/events/plan/config-shape.ts';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { StepFlow } from '../../../../core/events/plan/step-flow.ts';
@@ -187,6 +187,7 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   const pipelines = checked.map(withFlows).map((one, _, all) => withScheduleWarnings(withSiblings(one, all), all));
   const topics = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
   checkInputs(options, { pipelines, topics });
+  await checkFlow(options, pipelines);
   return { pipelines, topics, ...(topLevel && { common: { use: common.use, propagator: topLevel } }) };
 }
 
@@ -284,12 +285,30 @@ function checkInputs({ config, origin }: AssembleOptions, { pipelines, topics }:
   if (problems.length > 0) throw new ConfigError(problems);
 }
 
+/** Refuses the mistakes that the configuration proves. `config lint` warns of those that are only likely. @throws ConfigError */
+async function checkFlow({ config, origin }: AssembleOptions, checked: readonly CheckedPipeline[]): Promise<void> {
+  const pipelines = checked.map((one) => one.config);
+  // `config lint` continues after a plugin has failed to load.
+  const isWhole = checked.length === config.pipelines.length && checked.every(hasAllOperators);
+  const hasFlow = (one: PipelineConfig) => definedSteps(one) === null && one.operators.length + outputsOf(one).length > 0;
+  if (!isWhole || !pipelines.some(hasFlow)) return;
+  const { flowWarnings } = await import('../../../../core/events/plan/config-warnings.ts');
+  const problems = flowWarnings(pipelines, config.topics).flatMap(({ code, key, message, isSure }) =>
+    isSure ? { origin, key, expected: `a flow that can give right results (${code})`, found: `that ${message}` } : [],
+  );
+  if (problems.length > 0) throw new ConfigError(problems);
+}
+
+function hasAllOperators({ operators, config }: CheckedPipeline): boolean {
+  return operators.length === config.operators.length;
+}
+
 /** Adds to the pipeline's configuration what its steps declare. */
 function withFlows(pipeline: CheckedPipeline): CheckedPipeline {
   const { config } = pipeline;
   const add = <Step>(step: Step, flow: StepFlow | undefined): Step => (flow === undefined ? step : { ...step, flow });
   // `config lint` continues after an operator has failed to load.
-  if (pipeline.operators.length < config.operators.length) return pipeline;
+  if (!hasAllOperators(pipeline)) return pipeline;
   const operators = config.operators.map((step, index) => add(step, pipeline.operators[index]?.flow));
   const generator = add(config.generator, pipeline.generator?.flow);
   const handler = add(config.handler, pipeline.handler?.flow);

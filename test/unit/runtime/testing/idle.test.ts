@@ -59,7 +59,7 @@ t('a generator that only yields is an error, and can still be closed', async () 
 
 t('pipelines that send events in a circle are an error, and can still be closed', async () => {
   const pipelines = [
-    { name: 'there', topic: 'a', operators: [{ use: 'map', options: { type: 'there' } }], to: 'b' },
+    { name: 'there', topic: 'a', operators: [{ use: 'sample', options: { rate: 1 } }], to: 'b' },
     { name: 'back', topic: 'b', handler: { use: 'forward', options: { topic: 'a' } } },
   ];
   topology = await testTopology({ pipelines });

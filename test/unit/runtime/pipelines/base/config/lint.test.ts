@@ -105,6 +105,37 @@ t(
   },
 );
 
+const windowOf = (sizeMs: number, more = {}) => ({ use: 'window', options: { tumbling: { sizeMs }, ...more } });
+const [MINUTES, HOURS, EARLY] = [windowOf(60_000), windowOf(3_600_000), windowOf(60_000, { early: true })];
+const AT_START = { use: 'map', options: { time: 'data.start' } };
+const ANY = { use: 'filter', options: { where: { part: 'type', isNot: 'x' } } };
+const HIGHEST = windowOf(3_600_000, { aggregates: { top: { by: 'max', of: 'data.count' } } });
+const chain = (...operators: readonly unknown[]) => ({ pipelines: [{ name: 'p', topic: 'in', operators, to: 'out' }] });
+const RING = [{ name: 'p', topic: 'in', handler: { use: 'forward', options: { topic: 'in' } } }];
+
+/** Each mistake, where the configuration proves it, and where it may be meant. */
+const MISTAKES = [
+  ['window-time', chain(MINUTES, HOURS), chain(MINUTES, MINUTES)],
+  ['window-time', chain(MINUTES, windowOf(120_000)), chain(MINUTES, ANY, HOURS)],
+  ['early-input', chain(EARLY, AT_START, HOURS), chain(EARLY, AT_START, HIGHEST)],
+  ['endless-circle', { pipelines: RING }, { pipelines: RING, topics: { in: { dedupeMs: 1000 } } }],
+  [
+    'no-output',
+    { pipelines: [{ name: 'p', topic: 'in', operators: [MINUTES] }] },
+    { pipelines: [{ name: 'p', topic: 'in', operators: [windowOf(60_000, { late: 'late' })] }] },
+  ],
+] as const;
+
+for (const [index, [code, sure, likely]] of MISTAKES.entries()) {
+  t(`mistake ${index + 1}: ${code} refuses the start where it is sure, and else is a warning`, async () => {
+    const levelsOf = async (config: object) =>
+      (await told(config)).filter((text) => text.includes(code)).map((text) => text.split(' ')[0]);
+    assert.equal([await levelsOf(sure), await levelsOf(likely)], [['error'], ['warning']]);
+    await assert.rejects(testTopology(sure), new RegExp(code));
+    await (await testTopology(likely)).close();
+  });
+}
+
 t('valid options that make no sense are found without starting anything', async () => {
   const step = (use: string, options: unknown) => ({ use, options });
   const findings = await told({
@@ -189,7 +220,7 @@ t(
       (await told({ pipelines: sendingTo('typo', 'all') })).join(),
       /^warning unknown-topic .*options\.target/,
     );
-    assert.match((await told({ pipelines: sendingTo('t', 'all') })).join(), /^warning endless-circle/);
+    assert.match((await told({ pipelines: sendingTo('t', 'all') })).join(), /^error config .*endless-circle/);
     const topology = await testTopology({ propagator: 'log', pipelines: sendingTo('bin', 'discarded') });
     assert.ok(topology.status().topics.find(({ name }) => name === 'bin')?.transactional);
     await topology.close();
