@@ -1,5 +1,6 @@
 /** `config plan` speaks of a definition's steps and tables, and not of the entry that is made from it. */
 
+import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { definitionText, makeProject } from '../support/threaded-project.ts';
 import { startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -51,6 +52,41 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
     const held = await plan();
     assert.match(held, /this change holds it: its scan steps have changed.*{ name: 'scan' }/);
     assert.not.match(held, 'backfill');
+  } finally {
+    await running.kill9();
+    project.remove();
+  }
+});
+
+t('an apply that would stop a definition changes nothing, and a rollback says that it restores no code', async () => {
+  const project = makeProject();
+  const counts = "const all = from('hits'); all.scan((n) => n + 1, 0).keep({ name: 'each' });";
+  const total = "all.keyBy(() => 'all').scan((n) => n + 1, 0, { name: 'sum' }).keep({ name: 'total' });";
+  const rc = { ensemble: { replicas: 1, clientPort: 0, dataDir: 'data' }, pipelines: ['./site.mjs'] };
+  project.write({ 'site.mjs': definitionText('site', `{ ${counts} }`), 'rc.json': JSON.stringify(rc) });
+  const running = await startThreadkeeper(['rc.json'], { cwd: project.path });
+  const type = (...args: readonly string[]) =>
+    typeCommand([...args, '--client-port', String(running.clientPorts[0])], { cwd: project.path });
+  const hit = async (count: number) => {
+    await type('events', 'produce', 'hits', '--key', 'ada', '1');
+    await eventually(async () => new RegExp(`^ada +${count}$`, 'm').test((await type('events', 'state', 'site/each')).stdout));
+  };
+  try {
+    await hit(1);
+    project.write({ 'site.mjs': definitionText('site', `{ ${counts} ${total} }`) });
+    const refused = await type('config', 'apply');
+    assert.is(refused.exitCode, 2);
+    assert.match(refused.stdout, /REFUSED .* would stop pipeline site: its state is from separate partitions/);
+    await hit(2);
+
+    project.write({ 'rc.json': JSON.stringify({ ...rc, strict: false }) });
+    assert.is((await type('config', 'apply')).exitCode, 0);
+    await type('events', 'produce', 'hits', '--key', 'ada', '1');
+    await eventually(() => running.stderr.includes('the pipeline is held'));
+    assert.match((await type('config', 'rollback', '1')).stdout, /restores settings, and not the code of site/);
+    project.write({ 'site.mjs': definitionText('site', `{ ${counts} }`), 'rc.json': JSON.stringify(rc) });
+    assert.is((await type('config', 'apply')).exitCode, 0);
+    await hit(4);
   } finally {
     await running.kill9();
     project.remove();

@@ -27,6 +27,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { userName } from '../../../kit/user-name.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
 import { type KeptModule, restartFor } from '../../../pipelines/base/plugins/plugin-code.ts';
+import { isPath } from '../../../pipelines/base/plugins/plugin-loader.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { OwnZnodes } from '../access/own-znodes.ts';
 import { fileError, readConfigFile } from '../find.ts';
@@ -127,6 +128,7 @@ interface CandidateConfig {
   readonly origin: string;
   /** What needs a restart, because imports of its file were not read again. */
   readonly kept?: readonly string[];
+  readonly warnings?: readonly string[];
 }
 
 /** Plans, applies and rolls back the configuration of a running process. Get it from `runtime.liveConfig`. */
@@ -362,9 +364,10 @@ export class LiveConfig {
     return await this.#wantedBy(entry, own === null ? [] : [own.sections]);
   }
 
-  async #compare({ config, origin, kept = [] }: CandidateConfig): Promise<Plan> {
+  async #compare({ config, origin, kept = [], warnings: own = [] }: CandidateConfig): Promise<Plan> {
     const plan = await this.#options.pipelines.plan(config, origin);
-    return { ...plan, restart: [...new Set([...plan.restart, ...kept])] };
+    const warnings = [...(plan.warnings ?? []), ...own];
+    return { ...plan, restart: [...new Set([...plan.restart, ...kept])], ...(warnings.length > 0 && { warnings }) };
   }
 
   async #planOf(wanted: CandidateConfig): Promise<ConfigPlan> {
@@ -436,7 +439,8 @@ export class LiveConfig {
   async #entry(number: number): Promise<CandidateConfig> {
     // It says which numbers are kept, if this one is not.
     await this.#history.entry(number);
-    return await this.#wantedBy(await this.#trusted(`${HISTORY_PATH}/${number}`, number));
+    const wanted = await this.#wantedBy(await this.#trusted(`${HISTORY_PATH}/${number}`, number));
+    return { ...wanted, warnings: unrestoredCode(wanted.config) };
   }
 
   async #trusted(path: string, number: number): Promise<ConfigEntry> {
@@ -476,6 +480,19 @@ export class LiveConfig {
     for (const [filled, written] of placeholders) this.#placeholders.set(filled, written);
     return { config, sections, origin };
   }
+}
+
+/** The history has only the paths of code. */
+function unrestoredCode({ pipelines }: Config): readonly string[] {
+  const names = pipelines.flatMap(({ name, generator, operators, handler }) =>
+    [generator, ...operators, handler].some((step) => step !== null && (step.inline !== undefined || isPath(step.use)))
+      ? name
+      : [],
+  );
+  if (names.length === 0) return [];
+  return [
+    `a rollback restores settings, and not the code of ${names.join(', ')}. If you have changed that too, restore its files, and run config apply or restart`,
+  ];
 }
 
 function untrusted(number: number): string {

@@ -1,12 +1,13 @@
 /** What a reload does to the open state of a pipeline's operators, for `config plan` and the log. */
 
-import { loggedNames, removalNotice } from '../../../../core/events/operators/state-log.ts';
+import { DEFINITION_ENTRY, loggedNames, removalNotice } from '../../../../core/events/operators/state-log.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
-import { type PlanStep, withoutCode } from '../../../../core/events/plan/plan.ts';
+import { type Plan, type PlanStep, withoutCode } from '../../../../core/events/plan/plan.ts';
 import { isStored, type StepChanges, stepChanges } from '../../../../core/events/plan/step-changes.ts';
 import { describeChange } from '../../../../core/hooks/state-definition.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import { needsChangeLog } from '../../lifecycle/open-topics.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import type { BaseServices } from '../../lifecycle/services.ts';
 
 type Services = Pick<BaseServices, 'topics'>;
@@ -18,26 +19,45 @@ export function isSameChain(old: CheckedPipeline | null, wanted: CheckedPipeline
   return isSame(withoutCode(old?.config.operators), withoutCode(wanted.config.operators));
 }
 
-/** Adds to a plan what it does to the steps of definitions, and a warning for each change that touches open state. */
+/** Adds to a plan what it does to the steps of definitions, a warning for each change that touches open state, and a refusal for each hold. */
 export function withStateChanges(
   steps: readonly PlanStep[],
-  running: readonly CheckedPipeline[],
-  wanted: readonly CheckedPipeline[],
-  services: Services,
-): { readonly steps: readonly PlanStep[]; readonly warnings: readonly string[] } {
-  const pairs = wanted.flatMap((next) => {
-    const old = running.find(({ config }) => config.storedName === next.config.storedName);
-    return old === undefined ? [] : { name: next.config.name, old, next, ofSteps: changesOfSteps(old, next) };
+  running: Pick<RunningPipelines, 'checked' | 'byName' | 'services'>,
+  wanted: { readonly pipelines: readonly CheckedPipeline[]; readonly strict: boolean },
+): Required<Pick<Plan, 'steps' | 'warnings' | 'refusals'>> {
+  const pairs = wanted.pipelines.flatMap((next, index) => {
+    const old = running.checked.pipelines.find(({ config }) => config.storedName === next.config.storedName);
+    if (old === undefined) return [];
+    const isChanged = steps.some((step) => step.type === 'change-pipeline' && step.pipeline === next.config.name);
+    const hold = wanted.strict && isChanged ? holdOf(running.byName.get(old.config.name), next) : null;
+    return { name: next.config.name, key: `pipelines[${index}]`, old, next, ofSteps: changesOfSteps(old, next), hold };
   });
   const described = (step: PlanStep): PlanStep => {
     if (step.type !== 'change-pipeline') return step;
     const ofSteps = pairs.find(({ name }) => name === step.pipeline)?.ofSteps;
     return ofSteps == null ? step : { ...step, definition: ofSteps.lines };
   };
-  const warnings = pairs.flatMap(({ name, old, next, ofSteps }) =>
-    stateWarnings(old, next, ofSteps, services).map((text) => `pipeline ${name}: ${text}`),
+  const warnings = pairs.flatMap(({ name, old, next, ofSteps, hold }) =>
+    hold === null ? stateWarnings(old, next, ofSteps, running.services).map((text) => `pipeline ${name}: ${text}`) : [],
   );
-  return { steps: steps.map(described), warnings };
+  const refusals = pairs.flatMap(({ name, key, hold }) => {
+    const found = `that it would stop pipeline ${name}: ${hold}, after you have deployed this by a restart or with "strict": false`;
+    return hold === null ? [] : { key, expected: 'a change that keeps the pipeline running (strict)', found };
+  });
+  return { steps: steps.map(described), warnings, refusals };
+}
+
+/** Why the new steps cannot continue with the state that is loaded here. Null if they can, or if the pipeline is held already. */
+function holdOf(pipeline: ReturnType<RunningPipelines['byName']['get']>, next: CheckedPipeline): string | null {
+  const stage = pipeline?.stages.sink;
+  if (stage == null || stage.sink.heldBecause !== null || summariesOf(next) === undefined) return null;
+  const stored = Array.from(stage.states?.ready().values() ?? [], ({ tables }) => tables[0]?.peek(DEFINITION_ENTRY));
+  return stored.map((list) => listOf(next, list)).find((list) => typeof list === 'string') ?? null;
+}
+
+/** The list of steps that a partition would have after this one. A string says why they cannot continue. */
+function listOf({ operators }: CheckedPipeline, stored: unknown) {
+  return operators[0]?.recipe.backfill?.().listIn({ stored, hasHadEvents: false }, 0);
 }
 
 function stateWarnings(old: CheckedPipeline, next: CheckedPipeline, ofSteps: StepChanges | null, services: Services) {
@@ -59,12 +79,10 @@ function changesOfSteps(old: CheckedPipeline, next: CheckedPipeline): StepChange
 }
 
 /**
- * The running steps may be held themselves, or have had no event. So only the deploy can decide.
+ * For a hold that is not refused. The running steps may be held themselves, or have their state in another process.
  * @returns null unless it may hold. Other advice, such as a backfill, would not work then
  */
 function holdWarnings(old: CheckedPipeline, next: CheckedPipeline): readonly string[] | null {
-  const listOf = ({ operators }: CheckedPipeline, stored: unknown) =>
-    operators[0]?.recipe.backfill?.().listIn({ stored, hasHadEvents: false }, 0);
   const list = listOf(next, listOf(old, undefined));
   return typeof list === 'string'
     ? [`if the running steps have stored state, a deploy of this change holds it: ${list}`]

@@ -34,7 +34,7 @@ interface PlanReloadOptions {
   readonly withStateChanges: (
     steps: Plan['steps'],
     wanted: readonly CheckedPipeline[],
-  ) => Pick<Plan, 'steps' | 'warnings'>;
+  ) => Pick<Plan, 'steps' | 'warnings' | 'refusals'>;
 }
 
 /** @throws ConfigError, PluginError for everything that a start would refuse */
@@ -56,7 +56,8 @@ export async function planReload({ running, wanted, ...place }: PlanReloadOption
   const files = new Set([...loader.plugins.values()].flatMap(({ source }) => [...(source.code?.files.keys() ?? [])]));
   const kept = keptAmong(files).map((module) => restartFor(module, directory));
   const restart = [...todo.restart, ...stays, ...kept];
-  return { ...todo, restart, ...place.withStateChanges(todo.steps, checked.pipelines) };
+  const ofState = place.withStateChanges(todo.steps, checked.pipelines);
+  return { ...todo, restart, ...ofState, refusals: [...todo.refusals, ...ofState.refusals] };
 }
 
 type LoadedPlugins = ReadonlyMap<string, LoadedPlugin>;
