@@ -32,7 +32,7 @@ function relaying(count: number, pauseMs = 0): Configuration {
 }
 
 async function run(ensemble: Configuration['ensemble'], content: Configuration): Promise<Runtime> {
-  const runtime = await start({ config: { ...content, ensemble }, log: () => undefined });
+  const runtime = await start({ config: { propagator: 'memory', ...content, ensemble }, log: () => undefined });
   ended.push(() => runtime.close());
   return runtime;
 }

@@ -31,7 +31,7 @@ typed.before(async () => {
     { name: 'billing', topic: 'orders', propagator: log, handler },
     { name: 'notes', topic: 'notes', propagator: { use: 'memory' }, handler },
     { name: 'kept', topic: 'kept', propagator: log },
-    { name: 'strict', topic: 'strict', handler: { ...handler, onPoison: 'park' } },
+    { name: 'strict', topic: 'strict', propagator: 'memory', handler: { ...handler, onPoison: 'park' } },
   ];
   [kafkaPort] = await findFreePorts(1);
   writeFileSync(

@@ -201,19 +201,6 @@ t('lint tells everything at once, with the exit codes of start, and starts nothi
   assert.equal([unreadable.exitCode, /\n1 error, 0 warnings\n$/.test(unreadable.stdout)], [2, true]);
 });
 
-t('start and lint name the topics that are in memory only by default', async () => {
-  const config = {
-    ensemble: { replicas: 1, clientPort: 0, dataDir: 'of-topics' },
-    topics: { split: { partitions: 2 }, chosen: { propagator: 'memory' }, stored: { propagator: 'log' } },
-    pipelines: [{ name: 'p', topic: 'plain' }],
-  };
-  const file = write(config, join(directory.path, 'topics.json'));
-  const note = /in memory by default.*: plain, split\. Set/;
-  assert.match((await typeCommand(['config', 'lint', file], { cwd: directory.path })).stdout, note);
-  const started = await startThreadkeeper([file], { cwd: directory.path });
-  await eventually(() => note.test(started.stderr)).finally(() => started.kill9());
-});
-
 t('after a restart the file wins over what was applied last, and is recorded as a new one', async () => {
   await end();
   const dataDir = join(directory.path, 'data');
@@ -245,11 +232,7 @@ t("before an app's first start, lint says why it rejects what an app may accept"
     const { exitCode, stdout } = await typeCommand(['config', 'lint'], { cwd });
     return { exitCode, hint: /no app has started here.*/.exec(stdout)?.[0] ?? '' };
   };
-  const topics = { receipts: { retentionMs: 5000 } };
-  const retained = await lint({ topics });
-  assert.is(retained.exitCode, 2);
-  assert.match(retained.hint, '"propagator": "log"');
-  assert.equal(await lint({ topics, propagator: 'log' }), { exitCode: 0, hint: '' });
+  assert.equal(await lint({ topics: { receipts: { retentionMs: 5000 } } }), { exitCode: 0, hint: '' });
 
   const ownGenerator = { pipelines: [{ name: 'orders', topic: 'orders', generator: 'orders' }] };
   assert.match((await lint(ownGenerator)).hint, 'defineApp({ plugins })');

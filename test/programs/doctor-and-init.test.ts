@@ -6,6 +6,7 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readVersion } from '../../runtime/kit/package-version.ts';
 import { whileRunning } from '../support/page-program.ts';
+import { assertQuiet } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -139,6 +140,7 @@ t('what init writes runs as it is', async () => {
       [0, `hello, Ada: visit ${visit}\nmailed ada\ncharged 500 cents, and shipped\n`],
       stderr,
     );
+    assertQuiet(stderr);
   }
   assert.match(made.stdout, 'node try-streams.mjs');
   await whileRunning({ cwd: shop, main: 'try-streams.mjs' }, async (prints) => {

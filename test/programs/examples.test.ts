@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { assertQuiet } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const EXAMPLES = resolve(import.meta.dirname, '../../examples');
@@ -36,6 +37,8 @@ for (const [index, program] of programs.entries()) {
     assert.ok((printed[index] ?? '').trim().length > 0, 'nothing was printed');
   });
 }
+
+examples('none of them warns', () => assertQuiet(errors));
 
 examples('the first three show a handler, a job and a workflow', () => {
   const [handler = '', job = '', workflow = ''] = printed;

@@ -7,6 +7,7 @@ import { appendFileSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { whileRunning } from '../support/page-program.ts';
+import { assertQuiet } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
 import { type CommandOptions, runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
@@ -28,6 +29,7 @@ function testPage(path: string, claim: string, test: (cwd: string, page: Page) =
 async function outputOf(options: CommandOptions, args: readonly string[] = []): Promise<string> {
   const { exitCode, stdout, stderr } = await runThreadkeeper(args, options);
   assert.is(exitCode, 0, stdout + stderr);
+  assertQuiet(stderr);
   return stdout;
 }
 

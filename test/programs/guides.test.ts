@@ -12,6 +12,7 @@ import { testTopology } from 'threadkeeper/testing';
 import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { whileRunning } from '../support/page-program.ts';
+import { assertQuiet } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
 import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 
@@ -56,6 +57,7 @@ for (const [path, until] of RUNS) {
     await inProject(page, async (cwd) => {
       const { exitCode, stdout, stderr } = await runThreadkeeper([], { cwd, main: 'main.mjs' });
       assert.equal({ exitCode, stdout }, { exitCode: 0, stdout: shown }, stdout + stderr);
+      assertQuiet(stderr);
     });
   });
 }

@@ -3,8 +3,10 @@
  */
 
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
+import { recentLines } from '../../runtime/kit/logger.ts';
 import { runExample } from '../support/doc-examples/run-example.ts';
 import { makePageProject, manualPages, type Page, readPage } from '../support/page-files.ts';
+import { assertNoWarnings } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
@@ -91,9 +93,12 @@ for (const { path, page } of pages) {
       // One replica starts in a third of the time.
       const cheap = code.replace(/ensemble: \{ (?!.*replicas)(?=.*inMemory)/, '$&replicas: 1, ');
       const address = `${servers?.servers[0]}${root}`;
+      const sinceMs = Date.now();
       await inFolderWith(filesAbove(page, line), () =>
         runExample({ file: path, line, code: cheap }, { names: {}, address }),
       );
+      const warnings = recentLines().filter(({ level, timeMs }) => level !== 'info' && timeMs >= sinceMs);
+      assertNoWarnings(warnings.map(({ text }) => text));
     });
   }
 

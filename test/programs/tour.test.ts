@@ -10,6 +10,7 @@ import { testTopology } from '../../runtime/app/testing.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
+import { assertQuiet } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -78,7 +79,7 @@ t(
       await assertLiveTable(first);
       assert.ok((await kafkaTopics(first)).includes('earthquakes'));
       assert.is(await first.signal('SIGINT'), 0);
-      assert.not.match(first.stderr, /Remove the generator/, 'its replay loops, so it is never done');
+      assertQuiet(first.stderr);
     } finally {
       await first.kill9();
     }

@@ -34,7 +34,7 @@ t('it serves the last report while the main thread is blocked, and holds its por
   const { connectString } = await open({ ensemble: { inMemory: true, clientPort: 0, replicas: 1 } });
   const [adminPort] = await findFreePorts(1);
   const ensemble = { connect: connectString, adminPort };
-  const worker = await open({ ensemble, pipelines: [{ name: 'mail', topic: 'mail', handler }] });
+  const worker = await open({ ensemble, propagator: 'memory', pipelines: [{ name: 'mail', topic: 'mail', handler }] });
   const base = `http://127.0.0.1:${adminPort}`;
   const get = async (path: string) => await (await fetch(base + path)).text();
   await eventually(async () => (await get('/readyz')) === 'ok\n');

@@ -32,7 +32,7 @@ const lines: string[] = [];
 
 async function begin(config: Configuration): Promise<Runtime> {
   lines.length = 0;
-  const runtime = await start({ config, log: (level, text) => void lines.push(`${level} ${text}`) });
+  const runtime = await start({ config: { propagator: 'memory', ...config }, log: (level, text) => void lines.push(`${level} ${text}`) });
   ended.push(() => runtime.close());
   return runtime;
 }
@@ -180,6 +180,7 @@ t('what needs replicas in the process is refused by name, all at once', async ()
     start({
       config: {
         ensemble: { connect: 'zk1:2181', replicas: 3, dataDir: './data', maxFrameBytes: 1 << 20 },
+        propagator: 'memory',
         pipelines: [
           { name: 'a', topic: 'a', propagator: log },
           { name: 'b', topic: 'b', generator: { use: 'topic-replay', options: { topic: 'a' } } },

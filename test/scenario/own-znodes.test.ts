@@ -57,7 +57,8 @@ async function external(): Promise<string> {
 }
 
 function idle(inFlightMax: number, more: object = {}): NonNullable<Configuration['pipelines']> {
-  return [{ name: 'p', topic: 't', inFlightMax, handler: { use: testPlugin('idle-handler'), threads: 0 }, ...more }];
+  const handler = { use: testPlugin('idle-handler'), threads: 0 };
+  return [{ name: 'p', topic: 't', propagator: 'memory', inFlightMax, handler, ...more }];
 }
 
 function isRefusal(error: unknown): boolean {

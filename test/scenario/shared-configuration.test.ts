@@ -29,7 +29,7 @@ t.after(() => directory.remove());
 type Pipelines = NonNullable<Configuration['pipelines']>;
 
 function configOf(name: string, pipelines: Pipelines): Configuration {
-  return { ensemble: { connect: ensemble.connectString, name }, pipelines };
+  return { ensemble: { connect: ensemble.connectString, name }, propagator: 'memory', pipelines };
 }
 
 async function begin(name: string, pipelines: Pipelines, cwd = directory.path): Promise<Runtime> {

@@ -1,13 +1,14 @@
 /** A program from the manual that runs until its reader presses Ctrl-C. */
 
 import { eventually } from './eventually.ts';
+import { assertQuiet } from './quiet.ts';
 import { assert } from './suite.ts';
 import { type CommandOptions, ThreadkeeperProcess } from './threadkeeper-process.ts';
 
 /** Waits until the program's whole output matches, and returns the match. */
 type Prints = (pattern: RegExp) => Promise<string>;
 
-/** Starts the program, calls `use`, and presses Ctrl-C. */
+/** Starts the program, calls `use`, and presses Ctrl-C. The program must not warn. */
 export async function whileRunning(
   options: CommandOptions,
   use: (prints: Prints, program: ThreadkeeperProcess) => Promise<void>,
@@ -22,6 +23,7 @@ export async function whileRunning(
   try {
     await use(prints, program);
     await program.signal('SIGINT');
+    assertQuiet(program.stderr);
   } finally {
     await program.kill9();
   }

@@ -31,10 +31,10 @@ t('a configuration that can start has no findings', async () => {
   );
 });
 
-t('a handler with state gets a warning over memory, and none over log', async () => {
+t('without strict, a handler with state gets a warning over memory, and none over log', async () => {
   const over = (use: string) => {
     const handler = { use: testPlugin('counting-handler') };
-    return told({ pipelines: [{ name: 'p', topic: 't', generator: INTERVAL, propagator: { use }, handler }] });
+    return told({ strict: false, pipelines: [{ name: 'p', topic: 't', generator: INTERVAL, propagator: { use }, handler }] });
   };
   assert.match(
     (await over('memory')).join(),
