@@ -35,7 +35,10 @@ t.after(async () => {
 
 /** The file that all processes start with; each test has its own path of the ensemble. */
 function configure(path: string, pipelines: readonly unknown[]): void {
-  writeFileSync(file, JSON.stringify({ ensemble: { connect: `${ensemble.connectString}/${path}` }, propagator: 'memory', pipelines }));
+  writeFileSync(
+    file,
+    JSON.stringify({ ensemble: { connect: `${ensemble.connectString}/${path}` }, propagator: 'memory', pipelines }),
+  );
 }
 
 async function begin(name: string): Promise<ThreadkeeperProcess> {

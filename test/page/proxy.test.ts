@@ -17,7 +17,10 @@ let looking: Looking;
 let served: Served;
 
 proxied.before(async () => {
-  served = await servePage({ pipelines: [{ name: 'billing', topic: 'orders', handler: { use: () => undefined } }] });
+  served = await servePage({
+    propagator: 'memory',
+    pipelines: [{ name: 'billing', topic: 'orders', handler: { use: () => undefined } }],
+  });
   looking = await Looking.begin();
 });
 

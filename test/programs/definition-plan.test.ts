@@ -69,7 +69,9 @@ t('an apply that would stop a definition changes nothing, and a rollback says th
     typeCommand([...args, '--client-port', String(running.clientPorts[0])], { cwd: project.path });
   const hit = async (count: number) => {
     await type('events', 'produce', 'hits', '--key', 'ada', '1');
-    await eventually(async () => new RegExp(`^ada +${count}$`, 'm').test((await type('events', 'state', 'site/each')).stdout));
+    await eventually(async () =>
+      new RegExp(`^ada +${count}$`, 'm').test((await type('events', 'state', 'site/each')).stdout),
+    );
   };
   try {
     await hit(1);

@@ -88,7 +88,12 @@ t('the reader follows its table through restarts of either side, in either order
 t('with topics in memory, it warns of the events that a program has stored while it was away', async () => {
   const ensemble = { replicas: 1, clientPort: await findFreePortRun(1) };
   project.write({
-    '.threadkeeperrc.json': JSON.stringify({ ensemble, strict: false, propagator: 'memory', pipelines: ['./totals.mjs'] }),
+    '.threadkeeperrc.json': JSON.stringify({
+      ensemble,
+      strict: false,
+      propagator: 'memory',
+      pipelines: ['./totals.mjs'],
+    }),
     'writer.mjs': `import { defineApp } from 'threadkeeper';
 const app = defineApp({ pipelines: false, config: { ensemble: { dataDir: 'data' }, topics: { ticks: {} } } });
 await app.publish('ticks', { type: 'tick', partitionkey: 'ada' });

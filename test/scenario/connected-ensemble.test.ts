@@ -32,7 +32,10 @@ const lines: string[] = [];
 
 async function begin(config: Configuration): Promise<Runtime> {
   lines.length = 0;
-  const runtime = await start({ config: { propagator: 'memory', ...config }, log: (level, text) => void lines.push(`${level} ${text}`) });
+  const runtime = await start({
+    config: { propagator: 'memory', ...config },
+    log: (level, text) => void lines.push(`${level} ${text}`),
+  });
   ended.push(() => runtime.close());
   return runtime;
 }

@@ -72,7 +72,9 @@ function commit(client: KafkaClient, groupId: string, name: string, committedOff
 t(
   "use creates a topic with kafkaPartitions, but none of Kafka's internal ones and none that a pipeline has in memory",
   async () => {
-    const { client, log } = await begin([{ name: 'billing', topic: 'orders', propagator: 'memory', handler: { use: 'log', threads: 0 } }]);
+    const { client, log } = await begin([
+      { name: 'billing', topic: 'orders', propagator: 'memory', handler: { use: 'log', threads: 0 } },
+    ]);
     assert.equal(await use(client, 'new'), [KafkaErrorCode.none, 2]);
     assert.equal(await use(client, '__consumer_offsets'), [KafkaErrorCode.unknownTopicOrPartition, 0]);
     assert.equal(await use(client, 'orders'), [KafkaErrorCode.invalidTopic, 0]);

@@ -438,7 +438,7 @@ t('the start warns of dead letters that are less durable than their events', asy
 });
 
 t('consume says why it cannot read a topic that exists', async () => {
-  const topics = { sales: { propagator: new SmallBroker().plugin() }, clicks: {} };
+  const topics = { sales: { propagator: new SmallBroker().plugin() }, clicks: { propagator: 'memory' } };
   const runtime = await start({ config: { ensemble, topics }, log: () => {} });
   try {
     await assert.rejects(runtime.consumer('sales', { group: 'g' }), /its propagator has no external.join/);

@@ -4,7 +4,6 @@
  */
 
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
-import { loadWithoutLog } from '../support/pipelines.ts';
 import { Processes } from '../../runtime/app/services/processes/processes.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
@@ -12,6 +11,7 @@ import { clientZnodes } from '../../runtime/events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../../runtime/events/shared/seams.ts';
 import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
 import { eventually } from '../support/eventually.ts';
+import { loadWithoutLog } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const shared = suite('scenario/shared generators');

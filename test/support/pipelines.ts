@@ -36,9 +36,12 @@ function chanceOfStart(): () => number {
 /** Pipelines without a runtime have no event log, so a topic that names no propagator is in memory. It may have state there. */
 export async function loadWithoutLog(inline: unknown, cwd = process.cwd()): Promise<LoadedConfig> {
   const loaded = await loadConfig({ inline: { strict: false, ...propertiesOf(inline) }, env: {}, cwd });
-  const { pipelines, topics } = loaded.config;
+  const [{ pipelines, topics }, written] = [loaded.config, loaded.sections];
+  const isNamed = written.pipelines?.some(({ propagator }) => propagator?.use === 'log') === true;
   const inMemory = <Place extends { readonly propagator: StepConfig }>(place: Place): Place =>
-    place.propagator.use === 'log' ? { ...place, propagator: { ...place.propagator, use: 'memory' } } : place;
+    place.propagator.use === 'log' && !isNamed
+      ? { ...place, propagator: { ...place.propagator, use: 'memory' } }
+      : place;
   const declared = Object.entries(topics).map(([name, topic]) => [name, inMemory(topic)] as const);
   const flow = { pipelines: pipelines.map(inMemory), topics: Object.fromEntries(declared) };
   return { ...loaded, config: { ...loaded.config, ...flow } };

@@ -28,7 +28,8 @@ const hasEarlyResults: Quality = ({ isEarly, passesAll }) => (passesAll ? undefi
 
 /** The last of those windows in each longer one ends where that ends, and so counts in the next. */
 function hasEndsOfShorter({ spanMs: longMs = 0 }: StepFlow): Quality {
-  return ({ timeFrom, passesAll, spanMs = longMs }) => (passesAll && timeFrom === undefined ? undefined : spanMs < longMs);
+  return ({ timeFrom, passesAll, spanMs = longMs }) =>
+    passesAll && timeFrom === undefined ? undefined : spanMs < longMs;
 }
 
 export function orderWarnings(pipelines: readonly PipelineShape[]): readonly OrderWarning[] {
@@ -47,7 +48,8 @@ export function orderWarnings(pipelines: readonly PipelineShape[]): readonly Ord
         const message = `${cause}, so on a backlog ${operator.use} may get events out of order: use the generator merge for that`;
         warnings.push({ code: 'unordered-input', key, message });
       }
-      const gets = (quality: Quality, from: Feeders = feeders) => comesOut(quality, from, [topic], operators.slice(0, at));
+      const gets = (quality: Quality, from: Feeders = feeders) =>
+        comesOut(quality, from, [topic], operators.slice(0, at));
       if (timeFrom !== 'window-end') continue;
       if (gets(hasWindowEnds)) {
         const isSure = gets(hasEndsOfShorter(flow), keepingTime);

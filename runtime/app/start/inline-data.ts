@@ -55,7 +55,12 @@ async function checkRcFile({ cwd, env, log, inline }: LoadOptions, { config }: L
   const file = await findConfigFile(cwd, { log }).catch(() => null);
   if (file === null) return;
   const { dataDir, backup } = propertiesOf(propertiesOf(file.content).ensemble);
-  const ofFile = await inspectConfig({ inline: { ensemble: { dataDir } }, directory: directoryOf(file.path), cwd, env });
+  const ofFile = await inspectConfig({
+    inline: { ensemble: { dataDir } },
+    directory: directoryOf(file.path),
+    cwd,
+    env,
+  });
   const used = config.ensemble.dataDir;
   const hasOtherFolder = dataDir !== undefined && ofFile.loaded.config.ensemble.dataDir !== used;
   const hasOwnBackup = config.ensemble.backup !== null || 'backup' in propertiesOf(propertiesOf(inline).ensemble);

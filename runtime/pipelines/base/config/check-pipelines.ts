@@ -7,7 +7,12 @@
 
 import { formerTopicProblems } from '../../../../core/compat/keep-names.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { handlerPipelineOf, neededTopics, outputsOf, type StepShape } from '../../../../core/events/plan/config-shape.ts';
+import {
+  handlerPipelineOf,
+  neededTopics,
+  outputsOf,
+  type StepShape,
+} from '../../../../core/events/plan/config-shape.ts';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { StepFlow } from '../../../../core/events/plan/step-flow.ts';
@@ -290,7 +295,8 @@ async function checkFlow({ config, origin }: AssembleOptions, checked: readonly 
   const pipelines = checked.map((one) => one.config);
   // `config lint` continues after a plugin has failed to load.
   const isWhole = checked.length === config.pipelines.length && checked.every(hasAllOperators);
-  const hasFlow = (one: PipelineConfig) => definedSteps(one) === null && one.operators.length + outputsOf(one).length > 0;
+  const hasFlow = (one: PipelineConfig) =>
+    definedSteps(one) === null && one.operators.length + outputsOf(one).length > 0;
   if (!isWhole || !pipelines.some(hasFlow)) return;
   const { flowWarnings } = await import('../../../../core/events/plan/config-warnings.ts');
   const problems = flowWarnings(pipelines, config.topics).flatMap(({ code, key, message, isSure }) =>

@@ -144,9 +144,10 @@ function warningsOf(
   };
   const secrets = redact(steps, secretsIn(written, declared)).hidden;
   return [
-    ...[...flowWarnings(pipelines, topics).filter(({ isSure }) => !isSure), ...portWarnings(pipelines, allPorts(ensemble))].map(
-      ({ code, key, message }) => warn(code, key, message),
-    ),
+    ...[
+      ...flowWarnings(pipelines, topics).filter(({ isSure }) => !isSure),
+      ...portWarnings(pipelines, allPorts(ensemble)),
+    ].map(({ code, key, message }) => warn(code, key, message)),
     ...secrets.map((path) => warn('left-out', keyOf(path), isUrlAt(steps, path) ? URL_LEFT_OUT : LEFT_OUT)),
   ];
 }

@@ -239,7 +239,8 @@ export class Maintenance {
       wanted,
       loaded: this.#running.loader,
       ...place,
-      withStateChanges: (steps, pipelines) => withStateChanges(steps, this.#running, { pipelines, strict: wanted.strict }),
+      withStateChanges: (steps, pipelines) =>
+        withStateChanges(steps, this.#running, { pipelines, strict: wanted.strict }),
     });
     const { refusals, warnings: ofCatalog } = await this.#running.catalog.check(wanted, 'reload');
     const warnings = [...ofCatalog, ...ofState];

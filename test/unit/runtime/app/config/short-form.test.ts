@@ -55,12 +55,12 @@ short('the top-level propagator carries every topic that names none, also output
   assert.equal(uses, { plain: 'log', named: 'memory', fast: 'memory', out: 'log', dead: 'log', declared: 'log' });
 });
 
-short("without one, an output has its sender's propagator, and any other topic is in memory", async () => {
+short("without one, an output has its sender's propagator, and any other topic is on log", async () => {
   const found = await propagatorsOf({
     topics: { declared: {} },
-    pipelines: [{ name: 'a', topic: 'in', propagator: 'log', operators: ['dedupe'], to: 'out' }],
+    pipelines: [{ name: 'a', topic: 'in', propagator: 'memory', operators: ['dedupe'], to: 'out' }],
   });
-  assert.equal([found.out?.use, found.declared?.use], ['log', 'memory']);
+  assert.equal([found.out?.use, found.declared?.use], ['memory', 'log']);
 });
 
 short("a topic's options mean the same for log and kafka, and override the top-level ones", async () => {

@@ -34,7 +34,10 @@ t('a configuration that can start has no findings', async () => {
 t('without strict, a handler with state gets a warning over memory, and none over log', async () => {
   const over = (use: string) => {
     const handler = { use: testPlugin('counting-handler') };
-    return told({ strict: false, pipelines: [{ name: 'p', topic: 't', generator: INTERVAL, propagator: { use }, handler }] });
+    return told({
+      strict: false,
+      pipelines: [{ name: 'p', topic: 't', generator: INTERVAL, propagator: { use }, handler }],
+    });
   };
   assert.match(
     (await over('memory')).join(),
@@ -236,7 +239,7 @@ t('a handler with state gets that warning over any propagator that declares inMe
   const pipelines = [
     { name: 'p', topic: 't', generator: INTERVAL, propagator, handler: testPlugin('counting-handler') },
   ];
-  assert.match((await told({ pipelines })).join(), /^warning state-in-memory/);
+  assert.match((await told({ strict: false, pipelines })).join(), /^warning state-in-memory/);
 });
 
 t.run();
