@@ -89,20 +89,12 @@ t('config print hides them, and so does an error about one', async () => {
   assert.match(wrong.stdout, 'seed: expected no shouting, found (hidden)');
   assert.not.match(wrong.stdout, SECRETS);
   const unset = await command('lint', configWith({ ...OPTIONS, seed: `\${NO_SEED}` }));
-  assert.match(unset.stderr, /handler.options.seed is taken literally.*variable NO_SEED/);
+  assert.match(unset.stdout, /handler.options.seed: expected the environment variable NO_SEED/);
 });
 
-t('one whose variable is not set reaches its plugin as written, with a warning', async () => {
-  const lines: string[] = [];
-  const seed = `\${SEED} \${NO_SEED}`;
-  const config = configWith({ ...OPTIONS, seed });
-  const runtime = await start({ config, cwd, env, log: (_, line) => lines.push(line) });
-  try {
-    assert.match(JSON.stringify(await runtime.request('out', { type: 'ask' })), seed);
-    assert.match(lines.join('\n'), /handler.options.seed is taken literally.*variable NO_SEED/);
-  } finally {
-    await runtime.close();
-  }
+t('one whose variable is not set refuses the start', async () => {
+  const config = configWith({ ...OPTIONS, seed: `\${SEED} \${NO_SEED}` });
+  await assert.rejects(start({ config, cwd, env, log() {} }), /handler.options.seed: .*variable NO_SEED/);
 });
 
 t("config print hides all options of an app's own handler, until a start has told it which are secrets", async () => {

@@ -386,13 +386,13 @@ t('with config, it follows THREADKEEPER_DATA_DIR, unless config names a folder',
 t('with config, an empty THREADKEEPER_DATA_DIR is refused until the data has moved there', async () => {
   const options = { cwd, config: { ensemble: { replicas: 1, clientPort: null } }, log() {} };
   const first = await start(options);
-  await first.set('/kept', 1).finally(() => first.close());
+  await first.set('/kept', 'yes').finally(() => first.close());
   await withVariable('THREADKEEPER_DATA_DIR', 'volume', async () => {
     await assert.rejects(start(options), /THREADKEEPER_DATA_DIR.*move what is in .*data there/s);
     await assert.rejects(defineApp(options).start(), /move what is in/);
     fs.renameSync(join(cwd, 'data'), join(cwd, 'volume'));
     const second = await start(options);
-    assert.is(await second.get('/kept').finally(() => second.close()), 1);
+    assert.is(await second.get('/kept').finally(() => second.close()), 'yes');
   });
 });
 
@@ -406,6 +406,9 @@ t("with config, the rc file's dataDir and backup refuse the start, unless config
   await run({ ensemble: { inMemory: true } });
   await run({ ensemble: { dataDir: 'own' } });
   writeRc({ ensemble: { dataDir: './data' } });
+  await withVariable('THREADKEEPER_BACKUP', '{"to":"nightly"}', async () => {
+    await assert.rejects(run({}), /THREADKEEPER_BACKUP.*expected the same in config/s);
+  });
   await run({});
   assert.equal(readdirSync(cwd).sort(), ['.threadkeeperrc.json', 'data', 'own']);
 });

@@ -31,7 +31,9 @@ async function withRuntime(
   const directory = makeTemporaryDirectory('set-state');
   const [port = 0] = await findFreePorts(1);
   const pipelines = [{ name: 'lists', topic: 'in', ...rest, handler: { use: testPlugin('list-handler'), ...handler } }];
-  const config = { ensemble: { clientPort: 0, replicas: 1, dataDir: directory.path, ui: { port } }, pipelines };
+  const ensemble = { clientPort: 0, replicas: 1, dataDir: directory.path, ui: { port } };
+  // It also keeps state on a topic in memory.
+  const config = { strict: false, ensemble, pipelines };
   const open = () => start({ config, log: () => {} });
   let runtime = await open();
   try {

@@ -84,7 +84,7 @@ typed('a typed topic refuses a whole list for one value that JSON would lose', a
 typed('a durable topic without a definition warns once of such a value, and one in memory does not', async () => {
   await run([
     { name: 'kept', topic: 'kept', propagator },
-    { name: 'fleeting', topic: 'fleeting' },
+    { name: 'fleeting', topic: 'fleeting', propagator: 'memory' },
   ]);
   for (const topic of ['kept', 'kept', 'fleeting'])
     await runtime.publish(topic, { type: 'cart', data: { items: new Map() } });

@@ -7,8 +7,11 @@
  * of its services to every container; those of a service called `threadkeeper` are ignored.
  */
 
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { isSame } from '../../../core/events/plan/differences.ts';
 import { problemOf, type Report } from '../../../core/kit/config-problems.ts';
+import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { type Field, unknownKey } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { kindOf } from '../../../core/kit/zoo-key.ts';
@@ -71,14 +74,15 @@ export function readEnvironment(
   return values;
 }
 
-/** `docker run --env-file` does not support comments after a value. */
-export function commentWarnings(values: Readonly<Record<string, unknown>>): readonly string[] {
+/** `docker run --env-file` does not support comments after a value. With one in its name, a new folder would miss its volume. */
+export function commentProblems(values: Readonly<Record<string, unknown>>, cwd: string): readonly ConfigProblem[] {
   const fields: Readonly<Record<string, Field<unknown>>> = ENSEMBLE_SETTINGS;
-  return Object.entries(values).flatMap(([key, value]) =>
-    typeof value === 'string' && /\s#/.test(value) && fields[key]?.isPath === true
-      ? `${variableOf(key)} = ${value}: # and the text after it are part of the path, not a comment`
-      : [],
-  );
+  return Object.entries(values).flatMap(([key, value]) => {
+    const hasComment = typeof value === 'string' && /\s#/.test(value) && fields[key]?.isPath === true;
+    if (!hasComment || existsSync(resolve(cwd, value))) return [];
+    const expected = 'a path without a comment. If # is part of its name, create it first';
+    return { origin: variableOf(key), key: `ensemble.${key}`, expected, found: value };
+  });
 }
 
 const FLAG_WORDS = new Map([

@@ -20,7 +20,7 @@ import { checkDataPath, type DataPath } from './build-output.ts';
 import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
 import { CONFIGURATION, LIVE_SECTIONS, type Sections } from './configuration.ts';
-import { CONFIG_FILE_VARIABLE, commentWarnings, readEnvironment, variableOf } from './environment.ts';
+import { CONFIG_FILE_VARIABLE, commentProblems, readEnvironment, variableOf } from './environment.ts';
 import { type ConfigFile, directoryOf, fileError, findConfigFile, ignoredConfigFiles, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
@@ -109,6 +109,7 @@ export async function inspectConfig(options: LoadOptions): Promise<{
   const { sections, fileOrigin, directory } = source;
   const { env, cwd } = options;
   const typed = readEnvironment(env, { problems, originOf: () => 'environment' });
+  problems.push(...commentProblems(typed, cwd));
   const layers = {
     file: sections.ensemble ?? {},
     environment: layer(typed, problems, variableOf),
@@ -141,7 +142,7 @@ export async function inspectConfig(options: LoadOptions): Promise<{
     sections: deepFreeze(others),
     placeholders: source.placeholders,
     origins: Object.freeze(origins),
-    warnings: [...source.warnings, ...commentWarnings(typed)],
+    warnings: source.warnings,
     file: source.file,
     directory,
     ...(options.adjust === undefined ? {} : { adjust: options.adjust }),

@@ -27,8 +27,8 @@ interface Filled {
 const ANY_PLACEHOLDER = /(\$?)\$\{([^{}]*)\}/g;
 const ENV_PLACEHOLDER = /(\$?)\$\{(env:[^{}]*)\}/g;
 const SHORT_PLACEHOLDER = /\$\{[A-Za-z_]\w*\}/;
-/** The variable syntax of a shell or cmd.exe. It could also be a real password, so it only causes a warning. */
-const OTHER_SYNTAX = /^(?:Bearer )?(?:\$[A-Z_][A-Z\d_]*|%[A-Z_][A-Z\d_]*%)$/;
+/** The variable syntax of a shell or cmd.exe. Unless that variable is set, it could also be a real password. */
+const OTHER_SYNTAX = /^(?:Bearer )?(?:\$([A-Z_][A-Z\d_]*)|%([A-Z_][A-Z\d_]*)%)$/;
 /** Lists of hosts, which are URLs in all but form. */
 const ADDRESS_KEYS = ['connect', 'brokers'];
 
@@ -39,8 +39,11 @@ export function fillVariables(written: unknown, env: Environment): Filled {
   const problems: Omit<ConfigProblem, 'origin'>[] = [];
   const warnings: string[] = [];
   const content = mapStrings(written, (text, path) => {
-    if (OTHER_SYNTAX.test(text) && takesShortForm(path, text)) {
-      warnings.push(`${keyOf(path)} looks like a variable, but is taken literally: write \${NAME}`);
+    const [, ofShell, name = ofShell] = OTHER_SYNTAX.exec(text) ?? [];
+    if (name !== undefined && takesShortForm(path, text)) {
+      const key = keyOf(path);
+      if (env[name]) problems.push({ key, expected: `\${${name}}, to use that environment variable`, found: null });
+      else warnings.push(`${key} looks like a variable, but is taken literally: write \${NAME}`);
     }
     if (!text.includes('${')) return text;
     const isSensitive = takesShortForm(path, text);

@@ -7,7 +7,7 @@
  */
 
 import { resolve } from 'node:path';
-import { ConfigError } from '../../../core/kit/errors.ts';
+import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { holdsData } from '../../ensemble/files.ts';
 import { ENSEMBLE_DEFAULTS } from '../../ensemble/settings.ts';
@@ -16,6 +16,7 @@ import { directoryOf, findConfigFile } from '../config/find.ts';
 import { inspectConfig, type LoadedConfig, type LoadOptions } from '../config/load.ts';
 
 export const DATA_DIR_VARIABLE = variableOf('dataDir');
+const BACKUP_VARIABLE = variableOf('backup');
 
 /** Whether the program has left the place of its data open. */
 function namesNoPlace({ inline, flags }: Pick<LoadOptions, 'inline' | 'flags'>): boolean {
@@ -36,10 +37,10 @@ export function inlineEnvironment(options: Pick<LoadOptions, 'inline' | 'flags'>
 
 /**
  * @param hasOwnEnv  the program has passed `env`, and so has chosen to follow its variables
- * @throws ConfigError if the start would leave data behind, or miss the rc file's folder or backup
+ * @throws ConfigError if the start would leave data behind, or miss a folder or a backup that is set elsewhere
  */
 export async function checkInlineData(options: LoadOptions, loaded: LoadedConfig, hasOwnEnv: boolean): Promise<void> {
-  const { dataDir, inMemory, connect } = loaded.config.ensemble;
+  const { dataDir, backup, inMemory, connect } = loaded.config.ensemble;
   if (!namesNoPlace(options) || inMemory || connect !== null) return;
   const former = resolve(options.cwd, ENSEMBLE_DEFAULTS.dataDir);
   if (!hasOwnEnv && holdsData(former) && !holdsData(dataDir)) {
@@ -47,29 +48,27 @@ export async function checkInlineData(options: LoadOptions, loaded: LoadedConfig
     const found = `${dataDir}, which has none`;
     throw new ConfigError([{ origin: DATA_DIR_VARIABLE, key: 'ensemble.dataDir', expected, found }]);
   }
-  await checkRcFile(options, loaded);
+  const lacksBackup = backup === null && !('backup' in propertiesOf(propertiesOf(options.inline).ensemble));
+  const hasBackupVariable = !hasOwnEnv && !['', 'null'].includes(process.env[BACKUP_VARIABLE] ?? '');
+  const ignored = [
+    ...(lacksBackup && hasBackupVariable ? [{ origin: BACKUP_VARIABLE, key: 'ensemble.backup' }] : []),
+    ...(await ignoredInRcFile(options, { dataDir, lacksBackup })),
+  ];
+  const expected = `the same in config, because a program with config ignores it here: copy it, or leave config out. To continue without it, set ensemble.dataDir in config to ${dataDir}`;
+  if (ignored.length > 0) throw new ConfigError(ignored.map((place) => ({ ...place, expected, found: null })));
 }
 
-async function checkRcFile({ cwd, env, log, inline }: LoadOptions, { config }: LoadedConfig): Promise<void> {
-  // The program does not use that file, so it may be broken. The start warns that it is ignored.
+async function ignoredInRcFile(
+  { cwd, env, log }: LoadOptions,
+  used: { readonly dataDir: string; readonly lacksBackup: boolean },
+): Promise<readonly Pick<ConfigProblem, 'origin' | 'key'>[]> {
+  // The program does not use that file, so it may be broken.
   const file = await findConfigFile(cwd, { log }).catch(() => null);
-  if (file === null) return;
+  if (file === null) return [];
   const { dataDir, backup } = propertiesOf(propertiesOf(file.content).ensemble);
-  const ofFile = await inspectConfig({
-    inline: { ensemble: { dataDir } },
-    directory: directoryOf(file.path),
-    cwd,
-    env,
-  });
-  const used = config.ensemble.dataDir;
-  const hasOtherFolder = dataDir !== undefined && ofFile.loaded.config.ensemble.dataDir !== used;
-  const hasOwnBackup = config.ensemble.backup !== null || 'backup' in propertiesOf(propertiesOf(inline).ensemble);
-  const missed = [...(hasOtherFolder ? ['dataDir'] : []), ...(backup != null && !hasOwnBackup ? ['backup'] : [])];
-  const problems = missed.map((key) => ({
-    origin: file.path,
-    key: `ensemble.${key}`,
-    expected: `the same in config, which replaces this file: copy it there, or leave config out. To continue in ${used} without it, set ensemble.dataDir in config to that folder`,
-    found: null,
-  }));
-  if (problems.length > 0) throw new ConfigError(problems);
+  const inline = { ensemble: { dataDir } };
+  const { loaded } = await inspectConfig({ inline, directory: directoryOf(file.path), cwd, env });
+  const hasOtherFolder = dataDir !== undefined && loaded.config.ensemble.dataDir !== used.dataDir;
+  const keys = [...(hasOtherFolder ? ['dataDir'] : []), ...(backup != null && used.lacksBackup ? ['backup'] : [])];
+  return keys.map((key) => ({ origin: file.path, key: `ensemble.${key}` }));
 }

@@ -204,7 +204,6 @@ async function loadListedPlugins(options: AssembleOptions, problems: ConfigProbl
       origin: options.origin,
       key: `plugins[${index}].options`,
       fill: config[FILL_SECRETS],
-      log: options.seams.log,
     };
     await tolerated(options, () => gather(problems, () => loader.load(inline ?? use, pluginOptions, place)));
   }
@@ -469,7 +468,7 @@ async function checkStep<Step>(
   const plugin = table.pluginOf(name) ?? name;
   const secrets = secretsOf(recipe.options);
   loader.declareSecrets(config.use, secrets);
-  const place = { origin, key: `${key}.options`, fill: assemble.config[FILL_SECRETS], log: assemble.seams.log };
+  const place = { origin, key: `${key}.options`, fill: assemble.config[FILL_SECRETS] };
   const valid = await gather(problems, async () => {
     const givenOptions = filledOptions(config.options, secrets, place);
     const options = await checkOptions(recipe, givenOptions, place);

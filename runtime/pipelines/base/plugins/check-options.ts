@@ -7,7 +7,7 @@
 
 import { secretsOf, touches } from '../../../../core/events/plan/declared-secrets.ts';
 import { HIDDEN, type Path, shown, shownInProblem } from '../../../../core/events/plan/redaction.ts';
-import type { PluginLog, StepRecipe } from '../../../../core/hooks/steps.ts';
+import type { StepRecipe } from '../../../../core/hooks/steps.ts';
 import { problemOf } from '../../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 
@@ -17,7 +17,6 @@ export interface OptionsLocation {
   readonly key: string;
   /** Absent where options have no variables. */
   readonly fill?: FillSecrets | undefined;
-  readonly log?: PluginLog;
 }
 
 /** Fills environment variables into the options that match these patterns. */
@@ -27,18 +26,18 @@ export type FillSecrets = (
   key: string,
 ) => { readonly filled: unknown; readonly problems: readonly Omit<ConfigProblem, 'origin'>[] };
 
-/** The options with the variables of their declared secrets. A missing one only warns: earlier versions passed such text on. */
+/**
+ * The options with the variables of their declared secrets.
+ * @throws ConfigError for one that cannot be filled: taken literally, it would be a password that everyone knows
+ */
 export function filledOptions(
   options: unknown,
   secrets: readonly Path[],
-  { key, fill, log }: OptionsLocation,
+  { origin, key, fill }: OptionsLocation,
 ): unknown {
   if (fill === undefined || secrets.length === 0) return options;
   const { filled, problems } = fill(options, secrets, key);
-  for (const problem of problems)
-    log?.warn(
-      `${problem.key} is taken literally, so it may be no secret: expected ${problem.expected}, found ${problem.found}`,
-    );
+  if (problems.length > 0) throw new ConfigError(problems.map((problem) => ({ origin, ...problem })));
   return filled;
 }
 

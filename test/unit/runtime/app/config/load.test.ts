@@ -236,17 +236,17 @@ load('variables may have upper case, quotes, and a Windows line end', async () =
   assert.is((await ensembleOf({ THREADKEEPER_IN_MEMORY: 'true  ', THREADKEEPER_DATA_DIR: '/x ' })).dataDir, '/x');
 });
 
-load('a variable in another encoding is refused, and a comment behind a path is a warning', async () => {
+load('a variable in another encoding is refused, and so is a comment after a new path', async () => {
   // What Node.js makes of bytes that are not UTF-8.
   const garbled = await problemsOf({ env: { THREADKEEPER_DATA_DIR: '/gr\ufffd\ufffde' } });
   assert.equal(
     garbled.map(({ key, expected, found }) => [key, expected, found]),
     [['THREADKEEPER_DATA_DIR', 'text in UTF-8', 'another encoding']],
   );
-  const { warnings } = await loadConfig(options({ env: { THREADKEEPER_DATA_DIR: '/x  # fast disk' } }));
-  assert.equal(warnings, [
-    'THREADKEEPER_DATA_DIR = /x  # fast disk: # and the text after it are part of the path, not a comment',
-  ]);
+  const commented = options({ env: { THREADKEEPER_DATA_DIR: 'x  # fast disk' } });
+  await assert.rejects(loadConfig(commented), /expected a path without a comment/);
+  await mkdir(join(directory, 'x  # fast disk'));
+  assert.is((await loadConfig(commented)).config.ensemble.dataDir, join(directory, 'x  # fast disk'));
 });
 
 load('a YAML file without settings means all defaults', async () => {

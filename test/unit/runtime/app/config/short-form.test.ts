@@ -118,7 +118,8 @@ short('lint reports a problem of the top-level propagator once, where it is writ
 
 short("retention in memory, and an entry for a pipeline's own topic, are errors", async () => {
   const pipelines = [{ name: 'p', topic: 't', handler: 'log' }];
-  const [retention, own, ...rest] = await findingsOf({ topics: { t: { retentionMs: 5 }, 'p.state': {} }, pipelines });
+  const topics = { t: { retentionMs: 5 }, 'p.state': {} };
+  const [retention, own, ...rest] = await findingsOf({ propagator: 'memory', topics, pipelines });
   assert.match(retention ?? '', /^topics.t.retentionMs: .* in memory: set a propagator/);
   assert.match(own ?? '', /^topics.p.state: .* pipeline p needs it/);
   assert.equal(rest, []);
@@ -152,7 +153,7 @@ short('a declared topic takes events and a schema without a pipeline, also with 
 short('a reload opens and closes declared topics', async () => {
   const { pipelines } = await startTestPipelines({ topics: { a: {} } });
   try {
-    await pipelines.reload({ wanted: (await load({ topics: { b: {} } })).config });
+    await pipelines.reload({ wanted: (await load({ topics: { b: { propagator: 'memory' } } })).config });
     assert.equal([pipelines.hasTopic('a'), pipelines.hasTopic('b')], [false, true]);
   } finally {
     await pipelines.close();

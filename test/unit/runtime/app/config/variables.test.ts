@@ -73,8 +73,10 @@ t('a variable that is unset, empty in a secret, or miswritten is an error that n
   await assert.rejects(filled({ token: '${TOKEN:-x}' }), /options\.token.*another placeholder/);
 });
 
-t("a secret in a shell's syntax stays as it is, with a warning", async () => {
-  const { warnings } = await load(withOptions({ token: '$TOKEN', note: '$TOKEN' }));
+t("a secret in a shell's syntax is refused if that variable is set, and else stays, with a warning", async () => {
+  for (const token of ['$TOKEN', '%TOKEN%'])
+    await assert.rejects(load(withOptions({ token })), /options\.token: expected \$\{TOKEN\}/);
+  const { warnings } = await load(withOptions({ token: '$UNSET', note: '$TOKEN' }));
   assert.match(warnings.join('\n'), /^pipelines\[0\]\.handler\.options\.token looks like a variable[^\n]*$/);
 });
 

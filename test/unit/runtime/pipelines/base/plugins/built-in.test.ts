@@ -12,7 +12,7 @@ t('built-in steps may share a name: the propagator log and the handler log', asy
   for (const threads of [0, 1]) {
     const handler = { use: 'log', threads, options: { text: 'seen {id}' } };
     const pipelines = [
-      { name: 'a', topic: 'a', handler },
+      { name: 'a', topic: 'a', propagator: 'memory', handler },
       { name: 'b', topic: 'b', propagator: { use: 'log' } },
     ];
     // Without an ensemble the propagator cannot be created; the attempt is enough here.
