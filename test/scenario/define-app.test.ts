@@ -413,15 +413,16 @@ t("with config, the rc file's dataDir and backup refuse the start, unless config
   assert.equal(readdirSync(cwd).sort(), ['.threadkeeperrc.json', 'data', 'own']);
 });
 
-t('with config, it warns that the rc file is not read, and only if there is one', async () => {
+t('with config, it warns that the rc file is not read, if there is one and the data is on disk', async () => {
   const warningsWith = async (options: AppOptions): Promise<readonly string[]> => {
     const app = define(options);
     await app.start().finally(() => app.stop());
     return lines.splice(0).filter((line) => line.includes('is ignored'));
   };
-  const config = { ensemble: { inMemory: true } };
+  const config = { topics: {} };
   assert.equal(await warningsWith({ config }), []);
   writeRc(config);
+  assert.equal(await warningsWith({ config: { ensemble: { inMemory: true } } }), []);
   assert.equal(await warningsWith({}), []);
   assert.match((await warningsWith({ config })).join(), /^\.threadkeeperrc\.json is ignored because you pass config/);
 });

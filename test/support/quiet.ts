@@ -3,7 +3,7 @@
 import { assert } from './suite.ts';
 
 /** Some programs show what happens when their own code fails. */
-const PROVOKED = /NOTHINGYET/;
+const PROVOKED = /the mail server is busy|not approved|no price for cake/;
 
 /** @param warnings  the texts of the lines that are not `info` */
 export function assertNoWarnings(warnings: readonly string[]): void {

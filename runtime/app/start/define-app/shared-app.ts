@@ -489,9 +489,9 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   return app;
 }
 
-/** Someone who expects `config` to be merged with the rc file would otherwise wait for pipelines that never run. */
+/** Someone who expects `config` to be merged with the rc file would otherwise wait for pipelines that never run. A test means to ignore it. */
 function warnOfIgnoredRcFile({ options: { config, cwd = process.cwd() } }: Definition, log: Log): void {
-  const file = config === undefined ? undefined : rcFileIn(cwd);
+  const file = config === undefined || config.ensemble?.inMemory === true ? undefined : rcFileIn(cwd);
   if (file === undefined) return;
   const fix = 'To use the file, move those settings into it, and leave config out. Otherwise, rename the file';
   log('warn', `${file} is ignored because you pass config to defineApp. ${fix}`);
