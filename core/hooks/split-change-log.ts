@@ -10,8 +10,6 @@ export interface SplitRequest {
   /** Whether the pipeline has operators with state. Only then is a new topic split. */
   readonly isChangeLog: boolean;
   inputPartitions(): Promise<number>;
-  /** Never rejects. @returns false while a process could not read a split topic */
-  raiseFormat(): Promise<boolean>;
 }
 
 /** @internal From this offset on, a log partition has every live entry of these operators. Whatever is appended, that stays true. */
@@ -31,7 +29,7 @@ export interface SplitChangeLog {
   logPartitionsOf(partitions: readonly number[], signal: AbortSignal): Promise<readonly number[]>;
   /**
    * Gives each partition of the input a log partition, and moves the entries there. Commits to the topic wait meanwhile, in all processes.
-   * Raise the data format first. Idempotent.
+   * Idempotent.
    * @throws RangeError with the reason, if the topic cannot get those partitions
    */
   split(inputPartitions: number): Promise<void>;

@@ -148,7 +148,7 @@ for (const format of FORMATS)
     );
   });
 
-t('a worker marks the data as format 13, and a web process alone leaves it to the older worker', async () => {
+t('a worker marks the data as format 18, and a web process alone leaves the format as it is', async () => {
   unpack(11);
   const { job, parent } = handlersOf(workflow, defineTopic, { isUpgraded: true, calls: [] });
   const config = { ensemble: { dataDir: join(directory.path, 'data') } };
@@ -168,7 +168,7 @@ t('a worker marks the data as format 13, and a web process alone leaves it to th
     formats.push(JSON.parse(Buffer.from(data ?? []).toString()).format);
     await app.close();
   }
-  assert.equal(formats, [11, 13, 13]);
+  assert.equal(formats, [11, 18, 18]);
 });
 
 t.run();

@@ -70,8 +70,8 @@ async function untilFired(path: string): Promise<string> {
     const { lastMs } = await json(checkpoint);
     const time = new Date(Number(lastMs)).toISOString();
     if (lastMs === last.lastMs || (await client.exists(`/${path}/fired/by-time/${time}`)) === null) return '';
-    const [contender = ''] = (await client.getChildren(`/${path}/threadkeeper/generators/clock`)).children;
-    return String((await client.getData(`/${path}/threadkeeper/generators/clock/${contender}`)).data);
+    const [contender = ''] = (await client.getChildren(`/${path}/threadkeeper/elections/clock`)).children;
+    return String((await client.getData(`/${path}/threadkeeper/elections/clock/${contender}`)).data);
   });
 }
 

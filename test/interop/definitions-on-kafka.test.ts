@@ -1,5 +1,5 @@
 // timeout: 1500s
-/** Three workers run definitions on Apache Kafka, through a rolling deploy from release 0.1.2, a kill, a freeze and a growth (E126). */
+/** Three workers run definitions on Apache Kafka, through an upgrade from release 0.1.2, a kill, a freeze and a growth (E126). */
 
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -99,7 +99,7 @@ async function untilWorking(shop: ShopProcess): Promise<void> {
     for (const [table, key] of WATCHED)
       assert.ok(Number(await shop.call('stateOf', table, key)) > Number(values[table]?.[key]), shop.output);
     const { notices = [] } = await shop.status();
-    assert.not.match(JSON.stringify(notices), /converting|older-workers/);
+    assert.not.match(JSON.stringify(notices), /converting/);
     return [...live.keys()].every((name) => answered.has(name));
   };
   await eventually(isWorking, PATIENCE);
@@ -143,23 +143,17 @@ t('an upgrade at the restart of a move continues, also if the broker deletes no 
 
 t('results are exact, and every process answers stateOf all the while', async () => {
   const [first] = await Promise.all(WORKERS.map((name) => start(name, 'old')));
-  const web = await start('web', 'old', { pipelines: false });
-  await sales.check(web, ...live.values());
+  const oldWeb = await start('web', 'old', { pipelines: false });
+  await sales.check(oldWeb, ...live.values());
   await first?.call('setState', 'totals', 'by hand', { state: 1 });
-
-  await through(web, async () => {
-    for (const name of ['a', 'b'])
-      await leaving(name)
-        .stop()
-        .then(() => start(name, 'new'));
-    await live.get('a')?.call('setState', 'last', 'by hand', { state: 2 });
-    // The last old worker leaves a backlog, and maybe an open transaction.
-    await web.call('pause', 'totals.handler');
-    const paused = sales.sent;
-    await eventually(() => sales.sent > paused + 40, PATIENCE);
-    await leaving('c').kill();
-    await untilWorking(await start('c', 'new'));
-  });
+  await first?.call('setState', 'last', 'by hand', { state: 2 });
+  // The old workers leave a backlog, and maybe an open transaction.
+  await oldWeb.call('pause', 'totals.handler');
+  await sales.send(oldWeb);
+  for (const name of [...WORKERS, 'web']) await leaving(name).kill();
+  await Promise.all(WORKERS.map((name) => start(name, 'new')));
+  const web = await start('web', 'new', { pipelines: false });
+  await sales.check(web, ...live.values());
   const byHand = ['totals', 'last'].map((table) => web.call('stateOf', table, 'by hand'));
   assert.equal(await Promise.all(byHand), [1, 2]);
 

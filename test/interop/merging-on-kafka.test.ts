@@ -98,14 +98,15 @@ async function lagsInTool(): Promise<Record<string, number>> {
   return lags;
 }
 
-t('through a rolling deploy from 0.1.3, a seek back, a reprocess and a new ensemble', async () => {
+t('through an upgrade from 0.1.3, a seek back, a reprocess and a new ensemble', async () => {
   const chroot = 'first';
   const [oldA, oldB] = await Promise.all([start('a', { age: 'old', chroot }), start('b', { age: 'old', chroot })]);
   await checkExact(oldA);
-  const a = await whileSending(oldB, () => oldA.stop().then(() => start('a', { chroot })));
+  await send(oldB, 5);
+  await Promise.all([oldA.stop(), oldB.stop()]);
+  const [a, first] = await Promise.all([start('a', { chroot }), start('b', { chroot })]);
   await checkExact(a);
-  await checkExact(oldB);
-  const b = await whileSending(a, () => oldB.stop().then(() => start('b', { chroot })));
+  const b = await whileSending(a, () => first.stop().then(() => start('b', { chroot })));
   await checkExact(b);
 
   await a.call('pause', 'usage');

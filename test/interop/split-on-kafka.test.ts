@@ -1,5 +1,5 @@
 // timeout: 900s
-/** Windows in several processes on Apache Kafka: what each one reads, a kill, and a rolling deploy from the last release (E573). */
+/** Windows in several processes on Apache Kafka: what each one reads, a kill, and an upgrade from release 0.1.1 (E573). */
 
 import type { CloudEvent } from 'threadkeeper';
 import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
@@ -102,7 +102,7 @@ t('a kill with a takeover is exact, also while the live entries are written agai
   await expectWindows(results, kinds, keys, minutes);
 });
 
-t('a rolling deploy from release 0.1.1 is exact, and so is the split after it. That release then refuses', async () => {
+t('an upgrade from release 0.1.1 is exact, and so is the split after it. That release then refuses', async () => {
   const [kinds, old] = [['tumbling', 'hopping'] as const, await builtRelease(RELEASES['0.1.1'])];
   site = await openStreamSite(broker, kinds.map(pipelineOf));
   const [results, keys] = [site.results(), keysOf(300)];
@@ -117,24 +117,17 @@ t('a rolling deploy from release 0.1.1 is exact, and so is the split after it. T
     await sendMore();
     for (const kind of kinds) await workers[0]?.ask('catchUp', kind);
   };
-  const replace = async (at: number, root: string): Promise<void> => {
-    await sendMore();
-    await workers[at]?.stop();
-    workers[at] = await site.startWorker(at === 0 ? 'a' : 'b', root);
-    await handleMore();
-  };
   const split = async () => (await workers[0]?.command('events', 'move', '--all', '--split')) ?? '';
   await handleMore();
-  await replace(0, THIS_CHECKOUT);
-  assert.match(await split(), /process b.* upgrade it first/);
-  // The format has stayed, so the deploy can still be rolled back.
-  await replace(0, old);
-  for (const at of [0, 1]) await replace(at, THIS_CHECKOUT);
+  await sendMore();
+  await Promise.all(workers.splice(0).map((worker) => worker.stop()));
+  for (const name of ['a', 'b']) workers.push(await site.startWorker(name, THIS_CHECKOUT));
+  await handleMore();
   assert.is(site.bytesOf('tumbling.state').length, 1);
   await sendMore();
   assert.match(await split(), /tumbling.state is split.*hopping.state is split/s);
   assert.is(site.bytesOf('tumbling.state').length, PARTITIONS + 1);
-  await assert.rejects(site.startWorker('c', old), /format 15, which needs a newer/);
+  await assert.rejects(site.startWorker('c', old), /format 18, which needs a newer/);
   await workers.pop()?.kill();
   await handleMore();
   await expectWindows(results, kinds, keys, minutes);

@@ -1,134 +1,243 @@
 // timeout: 900s
-/** `send` with `start` takes data to format 14, and a hopping window to 15, once no process that lacks this format needs it (E122). */
+/** An upgrade from release 0.1.4: it never runs beside this build, and refuses the data afterwards (E122). */
 
-import { renameSync } from 'node:fs';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import { type AppOptions, defineApp, start } from 'threadkeeper';
+import type { Client } from 'threadkeeper/client';
+import { startTestEnsemble } from 'threadkeeper/testing';
+import { upgradeData } from '../../runtime/app/services/catalog/upgrade/upgrade.ts';
+import { clientZnodes } from '../../runtime/events/shared/client-znodes.ts';
+import { EventZnodes } from '../../runtime/events/shared/event-znodes.ts';
+import { seamsWith } from '../../runtime/events/shared/seams.ts';
+import { NEVER } from '../../runtime/kit/shared-abort.ts';
 import { eventually } from '../support/eventually.ts';
-import { findFreePorts } from '../support/free-ports.ts';
-import { builtRelease, builtUnnumbered, entryFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
+import { openKafkaSite } from '../support/kafka-site.ts';
+import { builtRelease, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { unchecked } from '../support/unchecked.ts';
+import { Sales, type ShopOptions, ShopProcess } from './definitions/shop-process.ts';
 
 const t = suite('release/data-format', { timeoutMs: 400_000 });
-const ROOTS = { new: THIS_CHECKOUT, old: await builtUnnumbered() };
-const START = { start: { data: null } };
-const log = (): void => {};
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.4']) };
+const PATIENCE = { withinMs: 120_000, everyMs: 200 };
+const RAISED = 'the data has format 18 now';
+const REFUSAL = /format 18, which needs a newer Threadkeeper/;
 const cleanUps: (() => unknown)[] = [];
 
 t.after.each(async () => {
   for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
 });
 
-function newFolder(): string {
-  const { path, remove } = makeTemporaryDirectory('data-format');
+async function started(age: keyof typeof ROOTS, options: ShopOptions): Promise<ShopProcess> {
+  const shop = new ShopProcess(ROOTS[age], options);
+  cleanUps.push(() => shop.kill());
+  await shop.call('start').catch((error: unknown) => shop.kill().then(() => Promise.reject(error)));
+  return shop;
+}
+
+/** A file, and a pipeline that reads it with a checkpoint for each machine. */
+function tailOf(folder: string) {
+  const path = join(folder, 'lines.log');
+  writeFileSync(path, '');
+  const generator = { use: 'file-tail', options: { path, from: 'start', pollMs: 50 } };
+  return { pipeline: { name: 'lines', topic: 'lines', generator }, append: () => appendFileSync(path, 'line\n') };
+}
+
+async function countOf(shop: ShopProcess, count: 'generated' | 'handled'): Promise<number> {
+  return (await shop.status()).pipelines.pipelines.reduce((sum, pipeline) => sum + pipeline[count], 0);
+}
+
+const untilGenerated = (shop: ShopProcess, lines: number) =>
+  eventually(async () => assert.is(await countOf(shop, 'generated'), lines) ?? true, PATIENCE);
+
+function onDirectory() {
+  const { path: cwd, remove } = makeTemporaryDirectory('data-format');
   cleanUps.push(remove);
-  return path;
+  const { pipeline, append } = tailOf(cwd);
+  const config = { topics: { sales: { partitions: 2 } }, pipelines: [pipeline] };
+  return { append, optionsOf: (_name: string): ShopOptions => ({ cwd, config }) };
 }
 
-async function started(age: keyof typeof ROOTS, options: AppOptions) {
-  const load = (entry: string) => import(pathToFileURL(entryFile(ROOTS[age], entry)).href);
-  const { defineApp }: typeof import('threadkeeper') = await load('.');
-  const { defineWorkflow, runsOf }: typeof import('threadkeeper/workflow') = await load('./workflow');
-  const echo = defineWorkflow({ name: 'echo', version: 1, run: async (_, { waitFor }) => (await waitFor('say')).data });
-  const app = defineApp({ handlers: [echo], env: {}, signals: false, connectTimeoutMs: 120_000, log, ...options });
-  cleanUps.push(() => app.stop());
-  await app.start();
-  return { app, runs: runsOf(app, echo) };
-}
-
-t('a web process raises the format only after its worker is upgraded, and the old build then refuses', async () => {
-  let folder = newFolder();
-  // In one process, all apps of a folder share the code of the first. So the data moves before each start.
-  const moved = (): string => {
-    const next = join(newFolder(), 'app');
-    renameSync(folder, next);
-    folder = next;
-    return next;
+async function onKafka(more: readonly object[] = []) {
+  const site = await openKafkaSite(2);
+  cleanUps.push(() => site.close());
+  const { pipeline, append } = tailOf(site.path);
+  const optionsOf = (name: string): ShopOptions => {
+    const { config, ...options } = site.optionsOf(name);
+    const propagator = { use: 'kafka', options: { ...config.propagator.options, sessionTimeoutMs: 6000 } };
+    return { ...options, config: { ...config, propagator, pipelines: [pipeline, ...more] } };
   };
-  const old = await started('old', { cwd: moved() });
-  await old.runs.start(null, { key: 'open' });
-  await eventually(async () => (await old.runs.get('open'))?.phase === 'suspended');
-  await old.app.stop();
+  return { append, optionsOf, client: site.server.client() };
+}
 
-  const early = await started('new', { cwd: moved(), pipelines: false });
-  await assert.rejects(early.runs.send('open', 'say', 'early', START), /the last worker has a release.*upgrade it/);
-  await early.app.stop();
-  await (await started('new', { cwd: moved() })).app.stop();
+/** The data of each znode, by its path below this one. */
+async function treeOf(client: Client, path: string, below = ''): Promise<Record<string, string>> {
+  const [{ data }, { children }] = await Promise.all([client.getData(path + below), client.getChildren(path + below)]);
+  const subtrees = await Promise.all(children.toSorted().map((child) => treeOf(client, path, `${below}/${child}`)));
+  return Object.assign({ [below]: Buffer.from(data ?? []).toString() }, ...subtrees);
+}
 
-  const web = await started('new', { cwd: moved(), pipelines: false });
-  for (const key of ['open', 'new']) await web.runs.send(key, 'say', key, START);
-  await web.app.stop();
-  await assert.rejects(started('old', { cwd: moved() }), /format.14.*needs.a.newer/);
+const PLACES = { log: onDirectory, Kafka: onKafka };
 
-  const { runs } = await started('new', { cwd: moved() });
-  assert.equal([await runs.result('open'), await runs.result('new')], ['open', 'new']);
-});
+for (const [name, open] of Object.entries(PLACES))
+  t(`on ${name}, a start names the live old process. Then it upgrades, and that release refuses`, async () => {
+    const [{ optionsOf, append }, sales] = [await open(), new Sales()];
+    const old = await started('old', optionsOf('old'));
+    append();
+    await Promise.all([sales.check(old), untilGenerated(old, 1)]);
+    const naming = new RegExp(`(process|pid) ${old.pid}\\b.*Stop (all|the old) processes`);
+    for (const pipelines of [true, false])
+      await assert.rejects(started('new', { ...optionsOf('new'), pipelines }), naming);
+    await sales.send(old);
+    await old.stop();
 
-t('on an external ensemble, it rejects beside an old process, which cannot return afterwards', async () => {
-  const [kafkaPort = 0] = await findFreePorts(1);
-  const ensemble = { dataDir: newFolder(), clientPort: 0, replicas: 1, kafkaPort };
-  const server = await start({ config: { ensemble }, log });
-  cleanUps.push(() => server.close());
-  await server.client().create('/app', '');
-  const propagator = { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 1 } };
-  const optionsOf = (name: string): AppOptions => ({
-    cwd: join(newFolder(), name),
-    config: { ensemble: { connect: `${server.connectString}/app`, name }, propagator },
+    // Neither the refusals nor a web process have locked it out.
+    const web = await started('new', { ...optionsOf('web'), pipelines: false });
+    await sales.send(web);
+    await web.stop();
+    const again = await started('old', optionsOf('old'));
+    await sales.check(again);
+    await sales.send(again);
+    await again.kill();
+
+    const killed = new ShopProcess(ROOTS.new, { ...optionsOf('new'), killedAt: RAISED });
+    cleanUps.push(() => killed.kill());
+    await assert.rejects(killed.call('start'), /killed at/);
+    await assert.rejects(started('old', optionsOf('back')), REFUSAL);
+
+    append();
+    const upgraded = await started('new', optionsOf('new'));
+    await Promise.all([sales.check(upgraded), untilGenerated(upgraded, 1)]);
+    await assert.rejects(started('old', optionsOf('back')), /needs a newer Threadkeeper|incompatible versions/);
+    assert.equal((await upgraded.status()).findings, []);
   });
-  const old = await started('old', optionsOf('old'));
-  const { runs } = await started('new', optionsOf('new'));
-  await assert.rejects(runs.send('ada', 'say', 'early', START), /process old.* has a release.*upgrade it/);
-  await old.app.stop();
-  await runs.send('ada', 'say', 'hello', START);
-  assert.is(await runs.result('ada'), 'hello');
-  await assert.rejects(started('old', optionsOf('back')), /format-14-needs-a-newer-threadkeeper/);
+
+t('an old web process keeps each way to start from its data directory, also while it is a frozen guest', async () => {
+  const options = onDirectory().optionsOf('');
+  const old = await started('old', options);
+  const web = await started('old', { ...options, pipelines: false });
+  web.signal('SIGSTOP');
+  await old.stop();
+  await assert.rejects(started('new', options), /an earlier release still waits for it: .*\.join.guest-/);
+
+  web.signal('SIGCONT');
+  await new Sales().send(web);
+  const naming = new RegExp(`process ${web.pid} has it.*Threadkeeper 0\\.1\\.4`);
+  await assert.rejects(started('new', options), naming);
+  writeFileSync(join(options.cwd, '.threadkeeperrc.json'), JSON.stringify({ ...options.config, propagator: 'log' }));
+  const { exitCode, stderr } = await runThreadkeeper(['start'], { cwd: options.cwd });
+  assert.match(`${exitCode} ${stderr}`, new RegExp(`^1 .*${naming.source}`, 's'));
+
+  await web.stop();
+  await (await started('new', options)).stop();
+  await assert.rejects(started('old', { ...options, pipelines: false }), REFUSAL);
 });
 
-t('a hopping window continues what 0.1.1 has opened, and raises the format only once that has left', async () => {
-  const [cwd, root] = [newFolder(), await builtRelease(RELEASES['0.1.1'])];
-  const operators = [{ use: 'window', options: { hopping: { sizeMs: 120_000, everyMs: 60_000 } } }];
-  const pipelines = [{ name: 'counts', topic: 'in', operators, to: 'out' }];
-  const options = { cwd, env: {}, signals: false, config: { topics: { in: { partitions: 1 }, out: {} }, pipelines } };
-  const startOld = async (more: object = {}, build = root): Promise<ThreadkeeperProcess> => {
-    const main = join(import.meta.dirname, 'mixed-pool.js');
-    const old = new ThreadkeeperProcess([build, JSON.stringify({ ...options, ...more })], { cwd, main });
-    cleanUps.push(() => old.kill9());
-    await eventually(() => old.stdout.includes('working') || old.stderr.includes('Error'), { withinMs: 60_000 });
-    return old;
+t('on Kafka, a refused start changes no znode', async () => {
+  const { optionsOf, client } = await onKafka();
+  await started('old', optionsOf('old'));
+  const paths = async () => Object.keys(await treeOf(client, '/app')).filter((path) => !/brokers|pipelines/.test(path));
+  await eventually(async () => (await paths()).some((path) => path.includes('latch-')));
+  const before = await paths();
+  const options = optionsOf('new');
+  const config = { ...options.config, znodes: { '/seeded': 'by the start' } };
+  await assert.rejects(started('new', { ...options, config }), /an earlier release still runs: process old /);
+  assert.equal(await paths(), before);
+});
+
+t('a frozen worker that wakes up gets its partitions and elections back, and commits nothing', async () => {
+  const ticks = { name: 'ticks', topic: 'ticks', generator: { use: 'interval', options: { everyMs: 200 } } };
+  const [{ optionsOf, append, client }, sales] = [await onKafka([ticks]), new Sales()];
+  const childrenOf = async (path: string) => (await client.getChildren(`/app/threadkeeper/${path}`)).children;
+  const old = await started('old', optionsOf('old'));
+  append();
+  await sales.check(old);
+  await eventually(async () => (await childrenOf('pipelines/lines')).some((child) => child.startsWith('checkpoint')));
+  await sales.send(old);
+  old.signal('SIGSTOP');
+  await eventually(async () => (await childrenOf('processes')).length === 0, PATIENCE);
+  const upgraded = await started('new', optionsOf('new'));
+  await sales.check(upgraded);
+
+  old.signal('SIGCONT');
+  const isBack = async () => (await upgraded.status()).findings?.some(({ code }) => code === 'old-release');
+  await eventually(isBack, PATIENCE);
+  // The generators stay here.
+  const generated = await countOf(upgraded, 'generated');
+  await eventually(async () => (await countOf(upgraded, 'generated')) > generated + 2, PATIENCE);
+  await upgraded.stop();
+
+  const offsets = async () => {
+    const znodes = Object.entries(await treeOf(client, '/app/threadkeeper/brokers'));
+    return znodes.filter(([path]) => /\/sales\/\d$/.test(path)).map(([, data]) => JSON.parse(data));
   };
-  const lines: string[] = [];
-  const app = defineApp({ ...options, log: (_, text) => void lines.push(text) });
-  cleanUps.push(() => app.stop());
-  let sent = 0;
-  const send = async (minute: number): Promise<void> => {
-    sent += minute === 1 ? 1 : 0;
-    await app.publish('in', { type: 't', partitionkey: 'a', time: new Date(60_000 * minute).toISOString() });
-    await app.catchUp('counts');
+  const progress = async () => ({
+    offsets: (await offsets()).map(({ offset }) => offset),
+    pipelines: await treeOf(client, '/app/threadkeeper/pipelines'),
+  });
+  const [before, generatedBefore] = [await progress(), await countOf(old, 'generated')];
+  append();
+  await sales.send(old);
+  await eventually(async () => (await offsets()).every(({ member }) => member.includes(`-${old.pid}-`)), PATIENCE);
+  const elections = (await childrenOf('generators')).filter((name) => /^(ticks|lines@)/.test(name));
+  assert.is(elections.length, 2);
+  for (const name of elections)
+    await eventually(async () => (await childrenOf(`generators/${name}`)).length === 2, PATIENCE);
+  await assert.rejects(started('new', optionsOf('next')), /still runs: process old /);
+  assert.is(await countOf(old, 'generated'), generatedBefore);
+  await old.stop();
+  assert.equal(await progress(), before);
+  await sales.check(await started('new', optionsOf('next')));
+});
+
+t('on Kafka, a crash after any write of the upgrade leads to the same znodes', async () => {
+  const { optionsOf, append, client: ofSite } = await onKafka();
+  const old = await started('old', optionsOf('old'));
+  append();
+  await new Sales().check(old);
+  await old.kill();
+  await eventually(
+    async () => (await ofSite.getChildren('/app/threadkeeper/processes')).children.length === 0,
+    PATIENCE,
+  );
+  const written = Object.entries(await treeOf(ofSite, '/app/threadkeeper'));
+  const copies = await startTestEnsemble({ replicas: 1 });
+  cleanUps.push(() => copies.close());
+  const client = copies.client();
+  const seams = seamsWith(() => {});
+  const znodes = clientZnodes(() => client);
+
+  /** Upgrades a copy of the znodes. @returns whether it has ended before the crash */
+  const upgrade = async (writesMax: number): Promise<boolean> => {
+    let writes = 0;
+    const crashing = new EventZnodes(
+      {
+        ...znodes,
+        commit: (ops) => (++writes > writesMax ? Promise.reject(new Error('crashed')) : znodes.commit(ops)),
+      },
+      seams,
+      NEVER,
+    );
+    const nothing = { pipelines: [], topics: [] };
+    const host = { config: unchecked<never>(nothing), checked: nothing, topics: async () => unchecked<never>(null) };
+    const run = upgradeData({ ...host, znodes: crashing, log: seams.log, origin: '', ownId: 'new', async wait() {} });
+    return await run.then(
+      () => true,
+      (error: unknown) => assert.match(String(error), 'crashed') ?? false,
+    );
   };
-  const worker = await startOld();
-  await send(1);
-  const web = await startOld({ pipelines: false });
-  await worker.kill9();
-  await send(1);
-  assert.match(lines.join('\n'), /earlier format for now, because another process of data directory/);
-  await web.kill9();
-  const isRaised = () => lines.some((line) => line.includes('has raised the data format to 15'));
-  assert.is(isRaised(), false);
-  await eventually(() => send(1).then(isRaised), { everyMs: 500 });
-  const counts: unknown[] = [];
-  app.events('out').subscribe(({ data }) => counts.push(unchecked<{ count: number }>(data).count));
-  await send(1);
-  await send(9);
-  await eventually(() => counts.length === 2);
-  assert.equal(counts, [sent, sent]);
-  await app.stop();
-  assert.match((await startOld()).stderr, /format.15.*needs.a.newer/);
-  const later = await startOld({}, await builtRelease(RELEASES['0.1.2']));
-  assert.match(later.stdout, 'working', `release 0.1.2 does not take the data back: ${later.stderr}`);
+  const outcomes: Record<string, string>[] = [];
+  for (let isDone = false; !isDone; ) {
+    for (const [path, data] of written) await client.create(`/threadkeeper${path}`, data);
+    isDone = await upgrade(outcomes.length);
+    await upgrade(Infinity);
+    outcomes.push(await treeOf(client, '/threadkeeper'));
+    await new EventZnodes(znodes, seams, NEVER).removeTree('/threadkeeper');
+  }
+  assert.ok(outcomes.length > 10, `${outcomes.length} writes`);
+  for (const outcome of outcomes) assert.equal(outcome, outcomes.at(-1));
 });
 
 t.run();

@@ -26,7 +26,7 @@ const t = suite('release/definition data', { timeoutMs: 900_000 });
 const OLD = await builtRelease(RELEASES['0.1.2']);
 /** Only `npm run soak -- seeds` takes every power cut. */
 const CUTS_MAX = seedsToPlay(1).length > 1 ? Infinity : 10;
-const DONE = 'its data has format 16 now, so release 0.1.2 cannot run it again';
+const DONE = 'its data of release 0.1.2 is converted';
 const directory = makeTemporaryDirectory('definition-data');
 const written = join(directory.path, 'written');
 const cleanUps: (() => unknown)[] = [];
@@ -89,7 +89,7 @@ t(
     assert.match(lines.join('\n'), 'the pause of last.handler no longer stops its values');
     await runtime.stop();
     await assertContinues(dataDir);
-    await assert.rejects(openShop(OLD, dataDir), /format.16.*needs.a.newer/);
+    await assert.rejects(openShop(OLD, dataDir), /format.18.*needs.a.newer/);
   },
 );
 
@@ -162,7 +162,7 @@ t('a kill at each step of the conversion changes no result', async () => {
     if (killer !== undefined) steps.add(killer);
     await shop.kill();
   }
-  assert.is(steps.size, 5, [...steps].join('\n'));
+  assert.is(steps.size, 6, [...steps].join('\n'));
   await assertContinues(dataDir);
 });
 

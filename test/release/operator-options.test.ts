@@ -1,4 +1,4 @@
-/** Release 0.1.1 and this one continue each other's operators, and sessions that 0.1.1 has jammed close again. */
+/** This build continues the operators of release 0.1.1, and sessions that 0.1.1 has jammed close again. */
 
 import { pathToFileURL } from 'node:url';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
@@ -67,7 +67,7 @@ t('sessions that release 0.1.1 has jammed with a new gap close again, each once'
   );
 });
 
-t('with the same options, the releases take turns and give what release 0.1.1 gives alone', async () => {
+t('with the same options, an upgrade gives what release 0.1.1 gives alone', async () => {
   const sessions = { use: 'window', options: { session: { gapMs: 20_000 } } };
   const lookup = { use: 'lookup', options: { table: { part: 'type', is: 'plan' } } };
   const pipelines = [
@@ -89,7 +89,7 @@ t('with the same options, the releases take turns and give what release 0.1.1 gi
   const expected = await site().turn('old', pipelines, rounds.flat());
   const { turn, changes } = site();
   let results: readonly CloudEvent[] = [];
-  for (const [at, events] of rounds.entries()) results = await turn(at === 1 ? 'old' : 'new', pipelines, events);
+  for (const [at, events] of rounds.entries()) results = await turn(at === 0 ? 'old' : 'new', pipelines, events);
   assert.ok(expected.length > 10);
   assert.equal([textsOf(results), changes()], [textsOf(expected), []]);
 });

@@ -1,8 +1,5 @@
 // timeout: 900s
-/**
- * Earlier releases and this build take turns on open windows, joins, lookups and dedupes. Release 0.1.1 keeps no copy of that state on
- * disk, so this build's copy must notice what it has missed.
- */
+/** This build continues the windows, joins, lookups and dedupes of earlier releases. Release 0.1.1 keeps no copy of that state on disk. */
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -15,7 +12,11 @@ import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temp
 import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('release/operator-state', { timeoutMs: 400_000 });
-const ROOTS = { new: THIS_CHECKOUT, last: await builtRelease(), '0.1.1': await builtRelease(RELEASES['0.1.1']) };
+const ROOTS = {
+  new: THIS_CHECKOUT,
+  last: await builtRelease(RELEASES['0.1.4']),
+  '0.1.1': await builtRelease(RELEASES['0.1.1']),
+};
 const HOUR_MS = 3_600_000;
 const ofType = (is: string) => ({ part: 'type', is });
 const OPERATORS = {
@@ -78,23 +79,20 @@ const paid = (key: string, minute: number) => [
 ];
 
 for (const old of ['last', '0.1.1'] as const)
-  t(`this build and the ${old} release continue each other's windows, joins, lookups and dedupes`, async () => {
+  t(`this build continues the windows, joins, lookups and dedupes of the ${old} release`, async () => {
     await deploy(old);
     assert.equal(await send('order', ['a'], 0), ['dedupe a']);
     await deploy('new');
     assert.equal(await send('payment', ['a'], 1), paid('a', 0));
     assert.equal(await send('order', ['b'], 2), ['dedupe b']);
-    await deploy(old);
-    assert.equal(await send('payment', ['b'], 3), paid('b', 2));
-    assert.equal(await send('order', ['c'], 4), ['dedupe c']);
     await deploy('new');
-    assert.equal(await send('payment', ['a', 'c'], 5), [...paid('a', 0), ...paid('c', 4)].sort());
-    assert.equal(await send('order', ['d'], 61), ['dedupe d', 'window a 3', 'window b 2', 'window c 2']);
+    assert.equal(await send('payment', ['a', 'b'], 5), [...paid('a', 0), ...paid('b', 2)].sort());
+    assert.equal(await send('order', ['d'], 61), ['dedupe d', 'window a 3', 'window b 2']);
     assert.not.match(lines.join(), 'restoring');
   });
 
-t('the copy notices a reprocess by release 0.1.1', async () => {
-  await deploy('new');
+t('a copy of the last release notices a reprocess by release 0.1.1 after it', async () => {
+  await deploy('last');
   await send('order', ['a'], 0);
   await deploy('0.1.1');
   for (const name of NAMES) await app.reprocess(name, { from: 'end' });
@@ -103,23 +101,11 @@ t('the copy notices a reprocess by release 0.1.1', async () => {
   assert.equal(await send('order', ['d'], 61), ['dedupe d', 'window a 1']);
 });
 
-t('an erase by release 0.1.1 leaves the key in no copy', async () => {
-  const stores = () => filesWith(folder.path, 'secret').filter((path) => path.includes('stores'));
-  await deploy('new');
-  await send('order', ['secret', 'a'], 0);
-  await deploy('0.1.1');
-  assert.is(stores().length, NAMES.length);
-  await app.erase('secret');
-  assert.equal(stores(), []);
-  await deploy('new');
-  assert.equal(await send('payment', ['secret', 'a'], 1), ['dedupe secret', ...paid('a', 0), 'lookup secret null']);
-});
-
-t('the copy notices tombstones that compaction has removed meanwhile', async () => {
+t('and tombstones that compaction has removed meanwhile', async () => {
   const quick = { segmentBytes: 1 << 16 };
   const others = Array.from({ length: 200 }, (_, at) => `other-${at}`);
   const rowFiles = () => filesWith(folder.path, 'deleted').filter((path) => path.includes(join('lookup.state')));
-  await deploy('new', quick);
+  await deploy('last', quick);
   await send('order', ['deleted', 'a'], 0);
   const kafkaConfigs = { 'delete.retention.ms': '1' };
   await (await app.eventLog()).openTopic('lookup.state', { kafkaConfigs });

@@ -1,11 +1,10 @@
-/** `groupBy` and sliding windows on the state of release 0.1.3, and that release on theirs. */
+/** `groupBy` and sliding windows on the state of release 0.1.3. */
 
 import type { Runtime } from 'threadkeeper';
 import type { From } from 'threadkeeper/streams';
 import { builtRelease, importEntry, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('release/table-state', { timeoutMs: 120_000 });
@@ -85,17 +84,14 @@ t('the rules that the release has stored count as unchanged, until a deploy chan
   assert.equal(await resultAfter(NEW, 'same', { ...ALL, ...others }, at(3601, 'a', 1)), [1, top(2), '1', true]);
 });
 
-t(
-  'a change that comes with the upgrade is partial, and the release takes back what newer rules have added',
-  async () => {
-    await resultAfter(OLD, 'changed', ALL, at(1, 'a', 1));
-    const newer = { ...LARGE, last: { by: 'last', of: same }, top: { by: 'top', of: same, weight: () => -1 } };
-    assert.equal(await resultAfter(NEW, 'changed', newer, at(2, 'b', 5)), [2, 5, [{ value: 5, total: -1 }], true]);
-    assert.equal(await resultAfter(OLD, 'changed', ALL, at(3601, 'a', 1)), [2, false]);
-    assert.equal(await resultAfter(OLD, 'changed', ALL, at(3602, 'b', 1)), [2, false]);
-    assert.equal(await resultAfter(NEW, 'changed', { ...ALL, last: newer.last }, at(3603, 'c', 7)), [3, 7, true]);
-  },
-);
+t('a change that comes with the upgrade is partial, and values of both rules are taken back', async () => {
+  await resultAfter(OLD, 'changed', ALL, at(1, 'a', 1));
+  const newer = { ...LARGE, last: { by: 'last', of: same }, top: { by: 'top', of: same, weight: () => -1 } };
+  assert.equal(await resultAfter(NEW, 'changed', newer, at(2, 'b', 5)), [2, 5, [{ value: 5, total: -1 }], true]);
+  assert.equal(await resultAfter(NEW, 'changed', ALL, at(3601, 'a', 1)), [2, false]);
+  assert.equal(await resultAfter(NEW, 'changed', ALL, at(3602, 'b', 1)), [2, false]);
+  assert.equal(await resultAfter(NEW, 'changed', { ...ALL, last: newer.last }, at(3603, 'c', 7)), [3, 7, true]);
+});
 
 /** Counts the rows of each customer, for a `lookup`, and keeps each count with its time. */
 function credit(from: From): void {
@@ -124,20 +120,5 @@ t(
     assert.equal(repaired, ['2 at 2', '1 at 20000']);
   },
 );
-
-t('the command reads a history of 0.1.3 in a time zone, which that release does not know', async () => {
-  const build = (from: From) =>
-    from('in')
-      .window({ days: { timezone: 'Europe/Berlin' } }, { early: true })
-      .aggregate({ n: { by: 'count' } })
-      .keep({ historyMs: 1e12 });
-  await life(OLD, 'zone', build, async (app) => {
-    await app.publish('in', { ...at(0, 'a', 1), time: '2024-01-02T12:00:00Z' });
-    await app.catchUp('p');
-    const command = `events state p a --history --from 2024-01-02 --timezone Europe/Berlin --pid ${process.pid}`;
-    const { stdout, stderr } = await runThreadkeeper(command.split(' '), { cwd: directory.path });
-    assert.match(stdout + stderr, '2024-01-01T23:00:00.000Z');
-  });
-});
 
 t.run();

@@ -8,7 +8,6 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('first-run', { timeoutMs: 120_000 });
 
-/** Its step `process` needs format 17, on top of the 16 of every definition. */
 const sorted = definePipeline('sorted', (from) =>
   from('clicks')
     .process({ handle: (value) => ({ emit: [value] }) })
@@ -45,11 +44,10 @@ async function inFolder(act: (cwd: string) => Promise<void>): Promise<void> {
 
 t('a new folder logs nothing', () => inFolder(async (cwd) => assert.is(await logOf(cwd, [sorted]), '')));
 
-t('a folder that an earlier run has left at a lower format logs each raise', () =>
+t('nor does a second run there, with its first pipeline', () =>
   inFolder(async (cwd) => {
     await logOf(cwd, []);
-    const log = await logOf(cwd, [sorted], (text) => text.includes('data format to 17'));
-    assert.match(log, 'definePipeline has raised the data format to 16');
+    assert.is(await logOf(cwd, [sorted]), '');
   }),
 );
 

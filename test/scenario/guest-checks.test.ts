@@ -9,7 +9,7 @@ import { ConfigError, type Configuration, type JoinedRuntime, joinRuntime, type 
 import { defineHandler } from 'threadkeeper/plugin';
 import type { TopicMove } from '../../core/events/move/topic-moves.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { JOIN_FOLDER } from '../../runtime/app/data/directory/join-folder.ts';
+import { JOIN_FOLDER } from '../../runtime/app/data/directory/data-directories.ts';
 import { lockDirectory } from '../../runtime/kit/files/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun, findFreePorts } from '../support/free-ports.ts';

@@ -31,6 +31,7 @@ import {
 } from 'threadkeeper';
 import { definePlugin, fields } from 'threadkeeper/plugin';
 import { propertiesOf } from '../../core/kit/properties.ts';
+import { JOIN_PROTOCOL } from '../../runtime/app/calls/link/messages.ts';
 import { isInForce, readClaim } from '../../runtime/app/data/continuous-backup/claim.ts';
 import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
 import { AdminRequests } from '../../runtime/kit/admin/admin-requests.ts';
@@ -206,7 +207,7 @@ t(
 );
 
 /** Posts to the owner's socket as a guest would. */
-async function post(name: string, body: object, protocol = '1'): Promise<unknown> {
+async function post(name: string, body: object, protocol = JOIN_PROTOCOL): Promise<unknown> {
   const headers = { 'content-type': 'application/json', 'threadkeeper-join': protocol };
   const sent = request({
     socketPath: join(dataDir, '.join/owner'),
@@ -389,7 +390,7 @@ t('a frozen owner keeps the directory even if its lock looks stale, and a frozen
 
 t('a guest with an incompatible version gets an error that says so', async () => {
   const owner = await joinHere();
-  assert.match(JSON.stringify(await post('runtime.hello', {}, '2')), 'incompatible versions');
+  assert.match(JSON.stringify(await post('runtime.hello', {}, '1')), 'incompatible versions');
   await owner.stop();
   // An owner from before `joinRuntime`: it has the lock, and a control socket that knows no guests.
   const lock = lockDirectory(dataDir, { onLost: () => {}, now: Date.now });

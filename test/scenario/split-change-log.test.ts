@@ -160,8 +160,6 @@ const SPLIT = [[], [0], [1], [2], [3]];
 const WHOLE = [[0, 1, 2, 3]];
 const expectLayout = (layout: readonly unknown[], topic?: string) =>
   eventually(async () => assert.equal(await layoutOf(topic), layout) ?? true);
-const formatsOf = async () =>
-  (await app.client().getChildren('/threadkeeper/catalog')).children.filter((name) => name.startsWith('@format'));
 const untilShared = (...apps: readonly Runtime[]) =>
   eventually(() => apps.every((one) => one.pipelines.statusOf('count').partitions?.own === 4 / apps.length));
 
@@ -173,7 +171,6 @@ t('a new change log is split, and survives restarts, a rename and a new ensemble
   await launch();
   await countTo(1);
   await expectLayout(SPLIT);
-  assert.equal(await formatsOf(), ['@format-15-needs-a-newer-threadkeeper']);
   await restart({ keepsCopies: true });
   await countTo(2);
   assert.is(reads, 4, 'each copy finds its last change');
@@ -181,7 +178,6 @@ t('a new change log is split, and survives restarts, a rename and a new ensemble
   await countTo(3);
   await restart({ dataDir: 'new' });
   await countTo(4);
-  assert.equal(await formatsOf(), ['@format-15-needs-a-newer-threadkeeper']);
   assert.not.match(lines.join('\n'), /restoring|partitions instead of one/);
 });
 
@@ -265,12 +261,10 @@ t("an administrator's single partition stays, until events move splits it", asyn
   await restart();
   await countTo(2);
   await expectLayout(WHOLE);
-  assert.equal(await formatsOf(), []);
   assert.match(await command('events', 'move', 'out', '--split'), /^1 .*not the change log.*these: count.state/);
   for (const name of ['count.state', 'count', '--all'])
     assert.is(await command('events', 'move', name, '--split'), '0 count.state is split for the 4 partitions of in\n');
   await expectLayout(SPLIT);
-  assert.equal(await formatsOf(), ['@format-15-needs-a-newer-threadkeeper']);
   await restart({ keepsCopies: true });
   await countTo(3);
   await app.reprocess('count', { from: 'end' });
@@ -340,7 +334,6 @@ t('a reload refuses an empty topic that would lose its records, before it splits
     pipelines: [{ name: 'reader', topic: 'in', handler: { use: onCount, threads: 0 } }],
   });
   await assert.rejects(app.pipelines.reload({ wanted: { ...config, pipelines } }), /Kafka will delete/);
-  assert.equal(await formatsOf(), []);
 });
 
 t('a pipeline that emits nothing stays healthy without the topic for copies', async () => {

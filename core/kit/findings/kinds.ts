@@ -65,6 +65,13 @@ export const FINDING_KINDS = {
     failsReadiness: true,
     subject: 'the process',
   },
+  'old-release': {
+    level: 'bad',
+    label: 'Old release',
+    means: 'A worker that was frozen or cut off during an upgrade has come back. It can commit nothing.',
+    advice: 'Stop that process. The others then take its partitions over.',
+    subject: 'the process',
+  },
   'main-thread-blocked': {
     level: 'bad',
     label: 'Main thread blocked',

@@ -166,11 +166,6 @@ export const NOTICE_KINDS = {
     advice: 'If you need results that include them, publish those events again. Otherwise ignore the first results.',
     isLogged: 'once',
   },
-  'older-workers': {
-    label: 'Deploy under way',
-    advice: 'Finish the deploy, so that they stop. The other processes then take the work over.',
-    isLogged: 'each time',
-  },
   converting: {
     label: 'Conversion',
     advice: 'Its events wait in their topics until that is done.',

@@ -4,12 +4,13 @@ import type { StateStore } from 'threadkeeper/plugin';
 import { CHANGE_ENTRY, type Change, type Layout, Reader } from './changes.ts';
 import { type FixedWindowRules, FixedWindows } from './fixed-windows.ts';
 import { gridsOf } from './grids.ts';
+import { fitsPanes } from './pane-windows.ts';
 import { SessionWindows } from './sessions.ts';
 import type { Added, Closing, InspectedWindow, TimedValue, Windows } from './windows.ts';
 
 /** Creates the `Windows` for a partition's change, and keeps them while partitions use them. */
-export function windowsUnder(layout: Layout, mayWritePanes: () => boolean): (change: Change | null) => Windows {
-  const grids = { gridOf: gridsOf(layout), paned: () => (mayWritePanes() ? layout.hopping : null) };
+export function windowsUnder(layout: Layout): (change: Change | null) => Windows {
+  const grids = { gridOf: gridsOf(layout), paned: fitsPanes(layout) ? layout.hopping : null };
   const steady = windowsOf(layout, grids, null);
   const byChange = new WeakMap<Change, Windows>();
   return (change) => {

@@ -1,7 +1,7 @@
 /**
  * Gives a state topic the partitions of a split one, and marks it (split-mark.ts).
  *
- * A change log takes its extra partitions only while they are empty, and only if every process can read the result. It does not matter
+ * A change log takes its extra partitions only while they are empty. It does not matter
  * who added them. Once they contain hashed keys, the topic stays as it is.
  */
 
@@ -35,9 +35,8 @@ export class SplitClaim {
     const { split, log } = cluster.context;
     if (split?.isChangeLog !== true) return 1;
     const partitions = (await split.inputPartitions()) + 1;
-    // The dry run comes first, so that a refusal leaves the data format as it is.
     const refusal = await cluster.whyNotCreated(cluster.topic, { ...options, partitions });
-    if (refusal === null && (await split.raiseFormat())) return partitions;
+    if (refusal === null) return partitions;
     log.info(
       `topic ${cluster.topic} gets one partition, so each process reads all of it. To split it later, run "threadkeeper events move ${cluster.context.topic} --split"`,
     );
@@ -53,11 +52,10 @@ export class SplitClaim {
     // The look at the ends comes first, because another process may be marking it.
     const isUnused = await hasUnusedPartitions(cluster);
     const isMarked = !isUnused && (await hasSplitMark(cluster));
-    if (isMarked) await split?.raiseFormat();
     if (!isUnused || split === undefined) return isMarked;
     // A reload may have added the operators. Their first commit has then created the znode.
     const isChangeLog = split.isChangeLog || (await znodes.read(splitPath(layout))) !== null;
-    if (!isChangeLog || !(await split.raiseFormat())) return false;
+    if (!isChangeLog) return false;
     const place = () => writer.place([splitMark(clock.now())], () => MARK_PARTITION);
     await producer.writeAll(await cluster.withRetries('an event', place), cluster.signal);
     return true;

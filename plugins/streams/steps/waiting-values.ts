@@ -12,7 +12,6 @@ import type { WaitAlone } from '../../../core/events/operators/key-holder.ts';
 import type { BatchCache, Cached, CacheKind, StateStore } from '../../../core/events/operators/state-store.ts';
 import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import type { TimedEntry } from '../../../core/events/operators/time-index.ts';
-import { groupsGate } from '../../compat/streams/groups-gate.ts';
 import { type Item, inheritedBy } from '../item.ts';
 import { NOTHING, type Output, type StepScope, type StepSetup, type StepState } from '../step.ts';
 import { storedValue, valueIn } from '../stored.ts';
@@ -27,7 +26,6 @@ export class WaitingValues {
   readonly #step: string;
   readonly #waitAlone: WaitAlone | undefined;
   readonly #onWait: () => void;
-  readonly #hasNewFormat: () => boolean;
   readonly #queues: CacheKind<Queue>;
   /** Null until a value has failed. */
   #held: WeakMap<StepState, HeldKeys> | null = null;
@@ -36,8 +34,7 @@ export class WaitingValues {
 
   /** @param onWait  called when the value that was released last has to wait again */
   constructor({ name, context }: StepSetup, onWait = (): void => {}) {
-    this.#hasNewFormat = groupsGate(context);
-    this.#queues = { create: (state, cache) => new Queue(state, cache, this.#hasNewFormat) };
+    this.#queues = { create: (state, cache) => new Queue(state, cache) };
     this.#step = name;
     this.#waitAlone = context.waitAlone;
     this.#onWait = onWait;
@@ -60,8 +57,7 @@ export class WaitingValues {
       cause: inheritedBy(given),
       isOriginal: true,
     };
-    // Only the new format can store both a `Date` and a later turn.
-    const mayMove = this.#mayHaveOutage(scope.state) && (stored.dates === undefined || this.#hasNewFormat());
+    const mayMove = this.#mayHaveOutage(scope.state);
     this.#queueIn(scope.state).add(item, mayMove ? turnMsOf(timeMs, scope) : timeMs);
   }
 
@@ -157,14 +153,12 @@ class Queue implements Cached {
   readonly values: WaitingValue[] = [];
   readonly #state: StateStore;
   readonly #cache: BatchCache;
-  readonly #mayGroup: () => boolean;
   /** An undo leaves a gap, which does no harm. */
   #next: number;
 
-  constructor(state: StateStore, cache: BatchCache, mayGroup: () => boolean) {
+  constructor(state: StateStore, cache: BatchCache) {
     this.#state = state;
     this.#cache = cache;
-    this.#mayGroup = mayGroup;
     this.#next = Number(state.get(NEXT) ?? 0);
   }
 
@@ -201,8 +195,7 @@ class Queue implements Cached {
       else added.push(value);
     }
     if (added.length === 0) return;
-    if (this.#mayGroup()) putInGroups(this.#state, added);
-    else for (const value of added) putValue(this.#state, value);
+    putInGroups(this.#state, added);
     this.#keepNumbers();
   }
 

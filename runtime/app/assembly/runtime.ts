@@ -22,7 +22,6 @@ import {
 import { messageOf } from '../../../core/kit/errors.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../../client/index.ts';
 import type { LocalClient } from '../../client/local/local-client.ts';
-import type { FormatRequest } from '../../compat/app/raise-format.ts';
 import { backedUpReply } from '../../events/shared/backed-up-reply.ts';
 import { pipelineSeams, systemClock } from '../../events/shared/seams.ts';
 import type { DeliveryOf, EventConsumer, EventLog, OpenConsumers, TopicSummary } from '../../events/topics.ts';
@@ -178,11 +177,6 @@ export class Runtime extends CoordinatedOperations {
   /** @internal What it serves to the coordinators of all processes. */
   coordination(): Promise<RuntimeCoordination> {
     return this.#parts.ensemble.coordination();
-  }
-
-  /** @internal */
-  async storeFormat(request: FormatRequest): Promise<void> {
-    await this.catalog.raiseFormat(request, this.#parts.role);
   }
 
   /** @internal */

@@ -29,6 +29,7 @@ export async function openQuietly(loaded: LoadedConfig, options: QuietOptions = 
     new StandbyThreads({ count: 0, storage: 'files' }),
     {
       pipelines: false,
+      isCommand: true,
       onClaim: isStandIn ? () => {} : undefined,
       env: process.env,
       cwd: process.cwd(),

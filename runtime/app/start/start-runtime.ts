@@ -3,7 +3,8 @@
  * ensemble, because the replicas need all cores to start.
  */
 
-import { resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { StandbyThreads } from '../../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../../ensemble/settings.ts';
@@ -25,6 +26,7 @@ import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from '..
 import { eventLogProblems, followProblems } from '../config/pipelines.ts';
 import type { ContinuousBackup } from '../data/continuous-backup/continuous-backup.ts';
 import type { PrepareOptions } from '../data/continuous-backup/prepare.ts';
+import { JOIN_FOLDER, useOfDirectories } from '../data/directory/data-directories.ts';
 import { startEnsemble } from '../services/ensemble/ensemble.ts';
 import { checkInlineData, DATA_DIR_VARIABLE, inlineEnvironment } from './inline-data.ts';
 
@@ -170,7 +172,10 @@ interface RuntimeOpenOptions {
   readonly start: StartOptions &
     Required<Pick<StartOptions, 'env' | 'cwd'>> &
     Pick<StartContext, 'onClaim'> &
-    Pick<PrepareOptions, 'isStandby'>;
+    Pick<PrepareOptions, 'isStandby'> & {
+      /** A check before a deploy runs beside the release that is deployed. */
+      readonly isCommand?: boolean;
+    };
   readonly log: Log;
 }
 
@@ -181,7 +186,8 @@ async function openHere({
   log,
   threads,
 }: RuntimeOpenOptions & { readonly threads: StandbyThreads }): Promise<OpenedRuntime> {
-  const backup = await openBackup({ loaded, start, log }).catch(async (error) => {
+  const preparing = refuseOlderRelease(loaded.config.ensemble).then(() => openBackup({ loaded, start, log }));
+  const backup = await preparing.catch(async (error) => {
     await threads.close();
     throw error;
   });
@@ -222,6 +228,13 @@ async function openHere({
   }
 }
 
+async function refuseOlderRelease(config: EnsembleConfig): Promise<void> {
+  if (config.inMemory || !existsSync(join(config.dataDir, JOIN_FOLDER))) return;
+  // The directory's lock refuses the start itself, and names its holder.
+  if (useOfDirectories(config) !== null) return;
+  await (await import('../services/catalog/upgrade/older-processes.ts')).refuseOlderGuests(config.dataDir);
+}
+
 /** With `ensemble.backup`, an empty data directory is restored first. */
 async function openBackup({ loaded, start, log }: RuntimeOpenOptions): Promise<ContinuousBackup | undefined> {
   const { ensemble: config } = loaded.config;
@@ -255,6 +268,10 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
   };
   const whenReached = async (signal: AbortSignal): Promise<void> => {
     ({ reportsCommits } = await ensemble.reached(signal));
+    if (start.isCommand !== true) {
+      const { refuseOlderWorkers } = await import('../services/catalog/upgrade/older-processes.ts');
+      await refuseOlderWorkers(runtime.parts.ensemble.patientZnodes);
+    }
     // What is known without loading a plugin is refused before the process reports that it is ready.
     if (start.pipelines !== false) checkNeeds(config.pipelines);
     const { listFolderOf, unlistHandlers } = await import('../data/directory/handler-list.ts');

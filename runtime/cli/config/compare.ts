@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { type DataTree, NO_ROW } from '../../../core/ensemble/index.ts';
 import type { LoadedConfig } from '../../app/config/load.ts';
-import { JOIN_FOLDER } from '../../app/data/directory/join-folder.ts';
+import { JOIN_FOLDER } from '../../app/data/directory/data-directories.ts';
 import type { CatalogReader } from '../../app/services/catalog/catalog-znodes.ts';
 import { type Comparison, compareWithStored, wantedBy } from '../../app/services/catalog/comparison.ts';
 import { readPartitionCounts } from '../../app/services/catalog/partition-counts.ts';

@@ -4,7 +4,6 @@ import { hasKeep } from '../../../core/compat/keep-names.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import type { Comparison } from '../../app/services/catalog/comparison.ts';
 import type { Config } from '../../pipelines/base/config/pipeline-config.ts';
-import { NEEDS_NEWER } from './guarded-names.ts';
 
 /** The names that the pipelines of `keep` may have in the catalog. */
 export function oldKeepNamesOf({ pipelines }: Config): readonly string[] {
@@ -19,7 +18,6 @@ export function currentComparison(found: Comparison, config: Config): Comparison
   const converted = oldKeepNamesOf(config);
   return {
     ...found,
-    problems: found.problems.filter(({ expected }) => !NEEDS_NEWER.test(expected)),
     mismatches: found.mismatches.filter(({ pipeline }) => !converted.includes(pipeline)),
   };
 }

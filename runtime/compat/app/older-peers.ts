@@ -30,8 +30,3 @@ export function tooOld(who: string, feature: string): RangeError {
   const message = `${who} has a release of Threadkeeper that does not know ${feature}: upgrade it first`;
   return Object.assign(new RangeError(message), { code: 'WORKER_TOO_OLD' });
 }
-
-/** While a definition is left to older workers, only they can take these calls. Any process reads its kept values by itself. */
-export const ROUTES_OF_RUNNING: ReadonlySet<unknown> = new Set(
-  ['setState', 'catchUp', 'redrive', 'cancel', 'advanceTime', 'timeline'].map((name) => `runtime.${name}`),
-);

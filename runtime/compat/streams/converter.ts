@@ -1,21 +1,16 @@
 /**
- * Takes definitions to data format 16 (E126). Release 0.1.2 ran a definition as up to three pipelines, and must never run one beside us.
+ * Converts the data of definitions from release 0.1.2, which ran a definition as up to three pipelines (E126).
  *
- *     no older worker runs it ─▶ lock those out ─▶ each step that is needed ─▶ the pipeline starts ─▶ delete what is unused
+ *     each step that is needed ─▶ the pipeline starts ─▶ delete what is unused
  *
- * Until then the pipeline has no sink, and is in no group. Nothing is written before the configuration is in the catalog, so a start
- * that fails can be rolled back. A definition without old data only locks older workers out.
- *
- * A data directory gets the format once no older process shares it. An external ensemble never does: its older web processes cannot be
- * seen, and would stop finding workers. In both cases, guarded-names.ts refuses older workers instead.
- *
- * Format 17 locks out release 0.1.3 in the same way. It converts nothing, so the definition runs beside such workers until they have left.
+ * Until then the pipeline has no sink, and is in no group. That may take long, so it runs beside the other pipelines, once the upgrade has
+ * locked earlier releases out.
  */
 
 import type { Remark } from '../../../core/events/notices/remarks.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../core/events/plan/outline.ts';
-import { hasCode, messageOf } from '../../../core/kit/errors.ts';
+import { messageOf } from '../../../core/kit/errors.ts';
 import { readCatalog } from '../../app/services/catalog/catalog-znodes.ts';
 import type { StoredTopics } from '../../app/services/catalog/stored-topics.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
@@ -28,21 +23,16 @@ import { joinGroup, makeStages } from '../../pipelines/lifecycle/make-pipeline.t
 import type { Pipeline } from '../../pipelines/lifecycle/pipeline.ts';
 import type { RunningPipelines } from '../../pipelines/lifecycle/running-pipelines.ts';
 import { logsFor } from '../../pipelines/lifecycle/services.ts';
-import { guardedFormatOf } from '../app/guarded-names.ts';
-import type { FormatRequest } from '../app/raise-format.ts';
-import { DEFINITIONS_FORMAT } from '../events/data-format.ts';
 import { LETTERS_STEP } from './kept-letters.ts';
 import { BACKLOG_STEP, TIMELINE_STEP, VALUES_STEP } from './kept-values.ts';
 import { OldKeepStore, oldKeepEntryOf } from './old-keep.ts';
-import { FENCE_STEP, guardNames, lockOutWorkers, olderWorkersOf } from './older-workers.ts';
 import { Claim, progressPath, readProgress } from './progress.ts';
 import type { ConversionStep, StoredDefinition } from './step.ts';
 
 /** In their order. */
-const STEPS: readonly ConversionStep[] = [FENCE_STEP, VALUES_STEP, TIMELINE_STEP, BACKLOG_STEP, LETTERS_STEP];
+const STEPS: readonly ConversionStep[] = [VALUES_STEP, TIMELINE_STEP, BACKLOG_STEP, LETTERS_STEP];
 
 const LOOK_MS = 250;
-const RAISE_AGAIN_MS = 5000;
 /** Other processes read the old topics until they have seen that the conversion is done. */
 const OTHERS_FOLLOW_MS = 10_000;
 /** A start waits this long, so that it usually resolves with its pipelines running. */
@@ -59,7 +49,6 @@ class Pending implements PendingConversion {
   problem: string | null = null;
   /** What it does, or waits for. */
   step = 'its data of release 0.1.2 is about to be converted';
-  isLeftToOthers = false;
   converting: Promise<void> | null = null;
   readonly oldKeep: OldKeepStore | null;
 
@@ -78,17 +67,11 @@ export class DefinitionConverter implements Converter {
   /** Both by stored name. `services.conversions` has the same entries as the first. */
   readonly #pending = new Map<string, Pending>();
   readonly #finishing = new Map<string, Promise<void>>();
-  /** For the definitions that have got a format on an external ensemble: the older workers that have them nevertheless. */
-  readonly #returned = new Map<string, { readonly format: number; readonly older: readonly string[] }>();
-  readonly #logNotices: () => void;
 
   constructor(running: RunningPipelines, host: ConverterHost) {
     this.#running = running;
     this.#host = host;
-    this.#logNotices = running.services.notices.until(running.services.closing)({
-      list: () => this.#remarks(),
-      measure: () => this.#findReturned(),
-    });
+    running.services.notices.until(running.services.closing)({ list: () => this.#remarks() });
   }
 
   async check(config: CheckedConfig): Promise<void> {
@@ -107,8 +90,7 @@ export class DefinitionConverter implements Converter {
     for (const checked of this.#definitionsIn(this.#running.checked)) {
       const { storedName } = checked.config;
       if (this.#pending.has(storedName)) continue;
-      const { stored } = await this.#look(checked);
-      if (!(await this.#lockOut(stored)) || stored.hasBegun) this.#finishSoon(storedName);
+      if ((await readProgress(storedName, this.#host.znodes)) !== null) this.#finishSoon(storedName);
     }
     return Array.from(this.#pending, ([storedName, pending]) => {
       pending.converting ??= inEmptyContext(() => this.#convertPatiently(storedName, pending, onResumed));
@@ -116,26 +98,12 @@ export class DefinitionConverter implements Converter {
     });
   }
 
-  async raise(storedName: string, request: FormatRequest): Promise<void> {
-    const { format, feature } = request;
-    const checked = this.#checkedOf(storedName);
-    if (checked === undefined) throw new Error('a reload is changing the definition');
-    if (this.#running.services.sharing === null) {
-      if (!(await this.#tryToRaise(request))) await guardNames(storedName, this.#host.znodes, format);
-      return;
-    }
-    const { stored } = await this.#look(checked);
-    if (await lockOutWorkers(stored, request))
-      stored.services.seams.log.info(`${feature} has raised its data format to ${format}, so older workers refuse it`);
-    this.#returned.set(storedName, { format, older: [] });
-  }
-
   async close(): Promise<void> {
     await Promise.all([...Array.from(this.#pending.values(), (one) => one.converting), ...this.#finishing.values()]);
     for (const { oldKeep } of this.#pending.values()) await oldKeep?.close('keep');
   }
 
-  /** One in memory stores nothing, so it leaves the format alone. */
+  /** One in memory has stored nothing. */
   #definitionsIn({ pipelines }: CheckedConfig): readonly CheckedPipeline[] {
     const { topics } = this.#running.services;
     return pipelines.filter(({ config }) => definedSteps(config) !== null && topics.get(config.topic)?.canPrepare);
@@ -150,41 +118,20 @@ export class DefinitionConverter implements Converter {
     const { config } = checked;
     const { znodes } = this.#host;
     const progress = await readProgress(config.storedName, znodes);
-    const { entries, format, guards } = await readCatalog(znodes);
-    const isCurrent = format >= DEFINITIONS_FORMAT || guardedFormatOf(config.storedName, guards) !== undefined;
+    const { entries } = await readCatalog(znodes);
     const services = logsFor(config.name, this.#running.nextServices());
     const topics = await this.#host.topics();
-    const stored = { checked, config, services, znodes, topics, entries, isCurrent, hasBegun: progress !== null };
+    const stored = { checked, config, services, znodes, topics, entries, hasBegun: progress !== null };
     const due: ConversionStep[] = [];
     for (const step of STEPS) if (!progress?.done.includes(step.name) && (await step.isNeeded(stored))) due.push(step);
     return { stored, due };
-  }
-
-  /** @returns false if the format has yet to be raised */
-  async #lockOut({ config, services, znodes }: StoredDefinition): Promise<boolean> {
-    if (services.sharing === null && (await this.#tryToRaise())) return true;
-    await guardNames(config.storedName, znodes);
-    return services.sharing !== null;
-  }
-
-  async #tryToRaise(
-    request: FormatRequest = { format: DEFINITIONS_FORMAT, feature: 'definePipeline' },
-  ): Promise<boolean> {
-    try {
-      await this.#running.services.raiseFormat(request);
-      return true;
-    } catch (error) {
-      if (hasCode(error, 'WORKER_TOO_OLD')) return false;
-      throw error;
-    }
   }
 
   async #untilConvertedOrLate(pending: Pending): Promise<void> {
     const { seams, draining } = this.#running.services;
     await withAnySignal([draining], async (signal, end) => {
       const untilLate = async (): Promise<void> => {
-        for (let ms = 0; ms < START_WAIT_MS && !pending.isLeftToOthers; ms += LOOK_MS)
-          await seams.clock.wait(LOOK_MS, signal);
+        for (let ms = 0; ms < START_WAIT_MS; ms += LOOK_MS) await seams.clock.wait(LOOK_MS, signal);
       };
       await Promise.race([pending.converting, untilLate().catch(() => {})]).finally(() => end(null)); // ended, or stopped
     });
@@ -197,8 +144,6 @@ export class DefinitionConverter implements Converter {
       while (!(await this.#convert(storedName, pending))) await seams.clock.wait(LOOK_MS, signal);
       const pipeline = await this.#running.lock.run('a conversion', () => this.#resume(storedName));
       if (pipeline === null) return await pending.oldKeep?.close('keep');
-      if (this.#running.services.sharing !== null)
-        this.#returned.set(storedName, { format: DEFINITIONS_FORMAT, older: [] });
       onResumed(pipeline);
       this.#host.onConverted();
       this.#finishSoon(storedName, pending.oldKeep);
@@ -217,7 +162,7 @@ export class DefinitionConverter implements Converter {
     if (checked === undefined) return true;
     const { stored, due } = await this.#look(checked);
     if (due.length === 0) return true;
-    if ((await this.#isLeftToOthers(stored, pending)) || this.#running.lock.heldFor !== null) return false;
+    if (this.#running.lock.heldFor !== null) return false;
     pending.step = 'another process converts its data of release 0.1.2';
     const claim = await Claim.take(stored);
     if (claim === null) return false;
@@ -233,28 +178,13 @@ export class DefinitionConverter implements Converter {
     const { stored, due } = await this.#look(checked);
     if (due.length === 0) return true;
     if (!stored.hasBegun) await claim.store({ done: [] });
-    await this.#lockOut(stored);
-    // An older worker that has started meanwhile is either refused, or listed by now.
-    if (await this.#isLeftToOthers(stored, pending)) return false;
     for (const step of due) {
       pending.step = `its data of release 0.1.2 is being converted: ${step.doing}`;
       stored.services.seams.log.info(pending.step);
       await claim.run(step, { ...stored, oldKeep: pending.oldKeep });
       pending.problem = null;
     }
-    stored.services.seams.log.info(
-      `its data has format ${DEFINITIONS_FORMAT} now, so release 0.1.2 cannot run it again`,
-    );
-    return true;
-  }
-
-  async #isLeftToOthers({ config, znodes }: StoredDefinition, pending: Pending): Promise<boolean> {
-    const older = await olderWorkersOf(config, znodes);
-    pending.isLeftToOthers = older.length > 0;
-    if (!pending.isLeftToOthers) return false;
-    pending.step = `it is left to the workers of an older release, until these have stopped: ${older.toSorted().join(', ')}`;
-    pending.problem = null;
-    this.#logNotices();
+    stored.services.seams.log.info('its data of release 0.1.2 is converted');
     return true;
   }
 
@@ -299,13 +229,6 @@ export class DefinitionConverter implements Converter {
     await oldKeep?.close('delete');
     if (sharing !== null) await seams.clock.wait(OTHERS_FOLLOW_MS, draining);
     await this.#cleanUp(storedName);
-    if (sharing === null && !(await this.#tryToRaise())) {
-      seams.log.info(`the data format stays for now, because an older process shares the data directory`);
-      do await seams.clock.wait(RAISE_AGAIN_MS, draining);
-      while (!(await this.#tryToRaise()));
-      // As a stand-in, that process creates its topics again.
-      await this.#cleanUp(storedName);
-    }
     await this.#host.znodes.removeTree(progressPath(storedName));
   }
 
@@ -317,25 +240,10 @@ export class DefinitionConverter implements Converter {
     for (const step of STEPS) if (progress.done.includes(step.name)) await step.cleanUp?.(stored);
   }
 
-  /** One that was only frozen can take no event, but its group still gives it partitions. */
-  async #findReturned(): Promise<void> {
-    for (const [storedName, { format }] of this.#returned) {
-      const config = this.#checkedOf(storedName)?.config;
-      if (config === undefined) this.#returned.delete(storedName);
-      else this.#returned.set(storedName, { format, older: await olderWorkersOf(config, this.#host.znodes, format) });
-    }
-  }
-
   *#remarks(): Iterable<Remark> {
-    for (const [storedName, { older }] of this.#returned) {
+    for (const [storedName, { step }] of this.#pending) {
       const pipeline = this.#checkedOf(storedName)?.config.name;
-      const detail = `workers of an older release have come back, and hold up the partitions that they get: ${older.join(', ')}`;
-      if (pipeline !== undefined && older.length > 0) yield { code: 'older-workers', pipeline, detail };
-    }
-    for (const [storedName, { step, isLeftToOthers }] of this.#pending) {
-      const pipeline = this.#checkedOf(storedName)?.config.name;
-      if (pipeline !== undefined)
-        yield { code: isLeftToOthers ? 'older-workers' : 'converting', pipeline, detail: step };
+      if (pipeline !== undefined) yield { code: 'converting', pipeline, detail: step };
     }
   }
 }

@@ -6,11 +6,11 @@
  */
 
 import { FencedError } from '../../../core/events/results/failure.ts';
+import { readLiveProcesses } from '../../app/services/health/process-facts.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { jsonIn } from '../../events/shared/znodes.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { TransactionWriter } from '../../pipelines/base/effects/transaction-writer.ts';
-import { liveProcesses } from './older-workers.ts';
 import type { Conversion, ConversionStep, StepWrites, StoredDefinition } from './step.ts';
 
 export interface Progress {
@@ -42,7 +42,7 @@ export class Claim {
     const ownId = services.sharing?.neighbours.ownId ?? '';
     const { data, version } = await znodes.ensure(path);
     const holder = Buffer.from(data).toString();
-    if (holder !== ownId && (await liveProcesses(znodes)).some(({ id }) => id === holder)) return null;
+    if (holder !== ownId && (await readLiveProcesses(znodes)).some(({ id }) => id === holder)) return null;
     const outcome = await znodes.commit([{ type: 'set', path, data: Buffer.from(ownId), version }]);
     return outcome === 'committed' ? new Claim(stored, { type: 'check', path, version: version + 1 }) : null;
   }

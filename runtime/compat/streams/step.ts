@@ -21,8 +21,6 @@ export interface StoredDefinition {
   readonly topics: StoredTopics;
   /** The catalog. */
   readonly entries: readonly CatalogEntry[];
-  /** Whether older workers already refuse it. */
-  readonly isCurrent: boolean;
   /** Whether a conversion has begun, and has not cleaned up yet. */
   readonly hasBegun: boolean;
 }

@@ -45,8 +45,6 @@ interface DataDirectoryOptions extends DataDirectorySpec {
 }
 
 export interface DataDirectory {
-  /** No replica had stored anything there before. */
-  readonly isNew: boolean;
   placeOf(peer: PeerId): ReplicaDirectories;
   /** Unlocks the directory. Close the storage of all replicas first. */
   release(): void;
@@ -86,10 +84,8 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
   const release = (): void => {
     for (const lock of locks) lock.release();
   };
-  let isNew: boolean;
   try {
     for (const root of roots) locks.push(prepare(root, { onLost, onDeleted, now: wallMs }));
-    isNew = !holdsData(place.path);
     // Check again: before the lock, another process could change the files.
     for (const peer of replicas) checkReplica(placeOf(peer), peer);
     if (!('single' in place.layout)) prepareEnsembleChange(ensembleChangeOf(place));
@@ -101,7 +97,6 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
   const guardedRoots = onDeleted === undefined ? [] : locks.map(({ mark }) => mark);
   const endGuard = guardRoots(guardedRoots);
   return {
-    isNew,
     placeOf: (peer) => ({ ...placeOf(peer), guardedRoots }),
     release() {
       endGuard();

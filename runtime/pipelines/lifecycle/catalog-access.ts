@@ -8,7 +8,6 @@ import { ConfigError } from '../../../core/kit/errors.ts';
 import type { StoredCopy } from '../../compat/pipelines/merged-topic.ts';
 import type { CheckedConfig } from '../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../base/config/pipeline-config.ts';
-import type { RaiseFormat } from '../base/state/format-gate.ts';
 import type { PoolFeederAccess } from '../streams/feeders/host.ts';
 import type { Pipeline } from './pipeline.ts';
 
@@ -23,8 +22,6 @@ export interface CatalogAccess {
   currentTopic(topic: string): string;
   /** The topics on Kafka that pipelines have which the configuration lacks. */
   absentTopicsOnKafka(): Promise<readonly string[]>;
-  /** @internal For a pipeline that is about to store something new. */
-  readonly raiseFormat?: RaiseFormat;
   /** @internal */
   storedCopy?(config: PipelineConfig): Promise<StoredCopy>;
   /** @internal Only for an app's worker on an external ensemble. */
@@ -41,8 +38,6 @@ export interface Converter {
    * @returns what a start should wait for. That needs the lock, takes a few seconds at most, and never rejects
    */
   start(onResumed: (pipeline: Pipeline) => void): Promise<readonly Promise<void>[]>;
-  /** Gives one running definition a later format. @throws as `RaiseFormat` */
-  raise(storedName: string, request: Parameters<RaiseFormat>[0]): Promise<void>;
   /** Resolves once it has noticed the stop. */
   close(): Promise<void>;
 }
@@ -51,8 +46,6 @@ export interface Converter {
 export interface PendingConversion {
   /** Why the last attempt has failed, or null. */
   readonly problem: string | null;
-  /** Whether other processes still run it in their way. */
-  readonly isLeftToOthers: boolean;
   /** Those that it has opened. */
   readonly topics: readonly string[];
 }

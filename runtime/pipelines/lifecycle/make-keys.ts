@@ -1,12 +1,10 @@
 /** Creates the store of a pipeline's keys, and lets programs read it. */
 
-import { GROUPS_FORMAT } from '../../../core/compat/formats.ts';
 import { KEPT_VIEW } from '../../../core/events/results/kept-changes.ts';
 import { stateTopicOf } from '../../../core/events/topics/names.ts';
 import { type CheckedPipeline, keptTablesOf, lostStateWarning } from '../base/config/check-pipelines.ts';
 import type { CompleteSubscription } from '../base/plugins/complete-propagator.ts';
 import { whyNoStore } from '../base/plugins/propagator-features.ts';
-import { FormatGate, type RaiseFormat } from '../base/state/format-gate.ts';
 import { KeyStates } from '../base/state/key-states.ts';
 import { PipelineStore } from '../base/state/pipeline-store.ts';
 import { StateTopic } from '../base/state/state-topic.ts';
@@ -18,7 +16,6 @@ import { type BaseServices, ownTopic } from './services.ts';
 export interface KeyServices extends BaseServices {
   /** Where the stores of keys are; null: in memory. */
   readonly storeDirectory: string | null;
-  readonly raiseFormat: RaiseFormat;
   /** The key states of the pipelines that have a handler with state or `keep`, by name. */
   readonly keyStates: Map<string, KeyStates>;
 }
@@ -39,12 +36,7 @@ export function makeStore(
     services,
   );
   const { storeDirectory: directory, sharing, topics, seams } = services;
-  const format = new FormatGate(
-    (request) =>
-      services.raiseFormat(request.format === GROUPS_FORMAT ? { ...request, definition: pipeline } : request),
-    seams,
-  );
-  return new PipelineStore({ pipeline, kind, topic, format, directory, isShared: sharing !== null, topics, seams });
+  return new PipelineStore({ pipeline, kind, topic, directory, isShared: sharing !== null, topics, seams });
 }
 
 /** Rejects state on a topic that cannot store it. */

@@ -113,12 +113,10 @@ export async function makeStreamRunner(
   services: StreamServices,
 ): Promise<OperatorRunner> {
   const { config } = checked;
-  const { format, kind } = intake.store;
-  format?.forgetAskers();
   const all = () => services.pipelines().map((one) => one.config);
   const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
   const isWritten = (topic: string) => services.merges().isWritten(topic);
-  const own = { ...context, mixedBy, isWritten, ...(kind === 'durable' && { newFormat: format?.ask }) };
+  const own = { ...context, mixedBy, isWritten };
   const wanted =
     stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
       ? (await import('../streams/threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)

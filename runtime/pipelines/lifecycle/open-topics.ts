@@ -16,7 +16,6 @@ import {
   type CheckedTopic,
   makeStep,
 } from '../base/config/check-pipelines.ts';
-import { FormatGate, SPLIT_FEATURE } from '../base/state/format-gate.ts';
 import { Topic } from '../base/topics/topic.ts';
 import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { PipelineServices } from './make-pipeline.ts';
@@ -179,15 +178,10 @@ async function openTopic(needed: CheckedTopic, services: PipelineServices, surve
   });
 }
 
-function splitRequestOf(
-  { name, pipeline, input, isChangeLog = false }: CheckedTopic,
-  services: PipelineServices,
-): SplitRequest {
-  const format = new FormatGate(services.raiseFormat, logsFor(pipeline ?? `topic ${name}`, services).seams);
+function splitRequestOf({ input, isChangeLog = false }: CheckedTopic, services: PipelineServices): SplitRequest {
   return {
     isChangeLog,
     inputPartitions: async () => (input === undefined ? 1 : await partitionsOf(services.topics.named(input))),
-    raiseFormat: () => format.tryFor(SPLIT_FEATURE),
   };
 }
 

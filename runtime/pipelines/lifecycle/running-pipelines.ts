@@ -173,10 +173,6 @@ export class RunningPipelines {
       hooks: loader.hooks,
       seams,
       openTopic: (of, name, purpose) => openOwnTopic({ of, name, purpose }, this.services),
-      raiseFormat: async ({ definition, ...request }) =>
-        await (definition === undefined
-          ? this.catalog.raiseFormat?.(request)
-          : this.converter?.raise(definition, request)),
       storedCopy: this.catalog.storedCopy?.bind(this.catalog),
       onPublished: (topic, events) => {
         hint(topic, events);

@@ -120,11 +120,6 @@ export class Statuses {
     return this.#running.byName.get(pipeline)?.isAtRest !== false;
   }
 
-  /** See `PendingConversion`. It is false for a pipeline that this process lacks. */
-  isLeftToOthers(name: string): boolean {
-    return this.#running.byName.has(name) && this.#running.conversionOf(name)?.isLeftToOthers === true;
-  }
-
   /** The kinds of attempts that each pipeline can make. */
   get attemptKinds(): ReadonlyMap<string, readonly AttemptInfo['kind'][]> {
     return new Map(this.#running.checked.pipelines.map((one) => [one.config.name, attemptKindsOf(one)]));

@@ -25,8 +25,6 @@ import { Directory, HEADS, type Member, takeGroup } from './stored-groups.ts';
 
 interface GroupRules {
   readonly goesAlone: (side: Side) => boolean;
-  /** See groups-gate.ts. */
-  readonly mayGroup: () => boolean;
 }
 
 export class GroupedValues<Payload> implements JoinValues<Payload> {
@@ -44,7 +42,7 @@ export class GroupedValues<Payload> implements JoinValues<Payload> {
     const batch = this.#batchOf(state);
     for (const member of batch.membersOf(waiting.key)) if (isDuplicate(member, waiting)) batch.mark(member, 'isGone');
     const replacesSingle = this.#hasSingles(state) && this.#singles.has(state, waiting);
-    const mayGroup = !replacesSingle && !waiting.key.includes(SEPARATOR) && this.#rules.mayGroup();
+    const mayGroup = !replacesSingle && !waiting.key.includes(SEPARATOR);
     if (!mayGroup || !batch.add(waiting)) this.#singles.put(state, waiting);
   }
 

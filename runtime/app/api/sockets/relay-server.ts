@@ -55,7 +55,7 @@ export class RelayServer {
     const isTaken = typeof params.pipeline === 'string' ? isOperation || isForOnePipeline(route) : isForAllPools(route);
     if (!isTaken) throw new RangeError(`a worker does not take ${route.slice(0, 100)} from another process`);
     const isLateChange = host.refusesCalls && this.#requests.accessOf(route) !== 'read';
-    if (isLateChange || this.#lacksPipeline(params, route)) return yield { type: 'refusal' };
+    if (isLateChange || this.#lacksPipeline(params)) return yield { type: 'refusal' };
 
     const owners = await this.#otherOwners(params);
     signal.throwIfAborted();
@@ -73,8 +73,8 @@ export class RelayServer {
     if (isOperation && answer.type === 'stream' && host.refusesCalls) throw new Error('it stops');
   }
 
-  #lacksPipeline({ pipeline }: Params, route?: string): boolean {
-    return this.#host.workers?.isNeededFor(pipeline, route) === true;
+  #lacksPipeline({ pipeline }: Params): boolean {
+    return this.#host.workers?.isNeededFor(pipeline) === true;
   }
 
   /** It only saves the caller a detour, so it may fail. */

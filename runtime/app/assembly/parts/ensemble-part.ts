@@ -7,7 +7,7 @@ import type { ClientOptions, ObservableClient, ZnodeState } from '../../../clien
 import { lastingClient } from '../../../client/lasting-client.ts';
 import type { LocalClient } from '../../../client/local/local-client.ts';
 import { clientZnodes, seedZnodes } from '../../../events/shared/client-znodes.ts';
-import type { ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
+import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { pipelineSeams } from '../../../events/shared/seams.ts';
 import { BehaviorSubject, Observable } from '../../../kit/rxjs.ts';
@@ -86,6 +86,11 @@ export class EnsemblePart implements Part {
   get znodes(): ZnodesWithChildren {
     this.#znodes ??= clientZnodes(() => this.clientForCommits(), this.#context.log);
     return this.#znodes;
+  }
+
+  /** The same, with calls that wait through outages until the runtime stops. */
+  get patientZnodes(): EventZnodes {
+    return new EventZnodes(this.znodes, pipelineSeams(this.#context.log), this.#context.signal);
   }
 
   /** @throws RangeError with an external ensemble */

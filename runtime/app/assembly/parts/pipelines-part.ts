@@ -197,7 +197,6 @@ export class PipelinesPart implements Part {
       wantsPipelines: role.runsPipelines,
       others: processes.membership && othersOf(processes.membership, this.#uses.processes),
       isApp: adjust !== undefined,
-      hasNewData: ensemble.here?.hasNewData ?? false,
       heldFor: () => this.running?.lock.heldFor ?? null,
       eventLog: eventLog.opener,
       hasMembers: (group, topic) =>
@@ -240,6 +239,7 @@ export class PipelinesPart implements Part {
 
 function othersOf(membership: Processes, processes: ProcessesPart): OtherProcesses {
   return {
+    ownId: membership.names.neighbours.ownId,
     onGone: membership.names.neighbours.onGone,
     feeders: async () => (await processes.all?.feeders()) ?? { feeders: [], described: [] },
     async redrive(names, redrive) {

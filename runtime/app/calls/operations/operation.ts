@@ -4,7 +4,6 @@ import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { Fields, ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import type { FormatRequest } from '../../../compat/app/raise-format.ts';
 import type { FeedBatch, FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { AbsentRuns } from '../../services/catalog/absent-runs.ts';
@@ -30,8 +29,6 @@ export interface OperationHost {
     absentRuns(pipelines: Pipelines): Promise<AbsentRuns>;
     storedLetters(pipeline: string): Promise<readonly DeadLetter[]>;
   };
-  /** @internal A test's data has no format. */
-  storeFormat?(request: FormatRequest): Promise<void>;
 }
 
 /** A request of the API for the pipeline that `params.pipeline` names. */
@@ -45,7 +42,7 @@ export interface RelayedCall {
 
 /** The processes that run the pipelines which this one lacks. See relay/live-workers.ts. */
 export interface Workers {
-  isNeededFor(pipeline: unknown, route?: string): boolean;
+  isNeededFor(pipeline: unknown): boolean;
   /** All that the app has, also those that no process runs now. */
   pipelines(): Promise<readonly string[]>;
   /** @param here  responds instead if the app has no such pipeline, usually with an error */
@@ -142,7 +139,7 @@ function relaying<Input, Result>(name: string, operation: Operation<Input, Resul
   return {
     ...operation,
     run(params, host, signal, onStored) {
-      if (!host.workers?.isNeededFor(propertiesOf(params).pipeline, route)) return run(params, host, signal, onStored);
+      if (!host.workers?.isNeededFor(propertiesOf(params).pipeline)) return run(params, host, signal, onStored);
       const call = { route, params: propertiesOf(params), effect, signal } as const;
       return host.workers.ask(call, () => run(params, host, signal, onStored));
     },

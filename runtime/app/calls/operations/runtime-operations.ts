@@ -66,7 +66,6 @@ export interface RuntimeOperations
     | 'advanceTime'
     | 'pauseAbsent'
     | 'removeRuns'
-    | 'raiseFormat'
     | `commandRun${string}`
   > {}
 
@@ -342,11 +341,6 @@ export abstract class Operations {
   /** @internal Pauses or resumes such runs. */
   async pauseAbsent(request: ParamsOf<'pauseAbsent'>): Promise<unknown> {
     return await this.perform('pauseAbsent', request);
-  }
-
-  /** @internal For `runsOf`, before it stores a record that needs a later data format. */
-  async raiseFormat(request: ParamsOf<'raiseFormat'>): Promise<void> {
-    await this.perform('raiseFormat', request);
   }
 
   /**

@@ -328,15 +328,6 @@ const operations = {
     },
   ),
 
-  /** The record that follows waits for the backup, so this need not. */
-  raiseFormat: change(
-    {
-      format: number({ min: 14, whole: true }),
-      feature: textLike({ expected: 'up to 100 characters', pattern: /^.{1,100}$/ }),
-    },
-    { inStop: 'repeats', hasStored: () => false, run: async (request, host) => await host.storeFormat?.(request) },
-  ),
-
   timeline: read(
     { key, limit: maybe(number()), before: maybe(text()), pipeline: maybe(pipeline) },
     ({ key, ...options }, { pipelines, allProcesses }) => (allProcesses ?? pipelines).timeline(key, options),

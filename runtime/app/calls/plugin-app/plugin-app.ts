@@ -43,7 +43,7 @@ import { AppGate } from './app-gate.ts';
 
 type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
 /** Beside `close`, these are only for `runsOf`. */
-type HiddenCall = 'close' | `peek${string}` | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`;
+type HiddenCall = 'close' | `peek${string}` | 'pauseAbsent' | 'removeRuns' | `commandRun${string}`;
 /** Every app has these, but a user's fake need not. */
 type OptionalCall = 'advanceTime' | 'historyOf' | 'backfill';
 

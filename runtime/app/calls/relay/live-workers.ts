@@ -17,7 +17,7 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
-import { ROUTES_OF_RUNNING, takesRelayedCalls } from '../../../compat/app/older-peers.ts';
+import { takesRelayedCalls } from '../../../compat/app/older-peers.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -77,9 +77,7 @@ export class LiveWorkers implements Workers {
     this.#closing.abort(Object.assign(error, { code: 'RUNTIME_CLOSED' }));
   }
 
-  isNeededFor(pipeline: unknown, route?: string): boolean {
-    if (ROUTES_OF_RUNNING.has(route) && this.#options.pipelines()?.statuses.isLeftToOthers(String(pipeline)))
-      return true;
+  isNeededFor(pipeline: unknown): boolean {
     const own = this.#options.pipelines()?.config.pipelines;
     if (typeof pipeline !== 'string' || own === undefined) return false;
     const [wanted] = splitTableName(pipeline);

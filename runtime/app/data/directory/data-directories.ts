@@ -24,10 +24,10 @@ import { noteRestore, readRestore, whatIsUndone } from './last-restore.ts';
 
 /** Folder in the data directory for the topics of the event log. */
 export const EVENTS_FOLDER = 'events';
+/** See join-folder.ts. */
+export const JOIN_FOLDER = '.join';
 
 export interface DataDirectories {
-  /** No replica had stored anything in them before. */
-  readonly areNew: boolean;
   /** Aborted, with the cause, once the only data directory is found deleted. */
   readonly deleted: AbortSignal;
   placeOf(id: PeerId): ReplicaDirectories;
@@ -71,7 +71,6 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
     throw withAdvice(error);
   }
   return {
-    areNew: [...opened.values()].every(({ isNew }) => isNew),
     deleted: deleted.signal,
     placeOf(id) {
       const directory = opened.get(id);

@@ -11,7 +11,7 @@ import { type Field, flag, list, object, optional, record, text } from '../../..
 import { pluginsIfListed } from '../../../compat/app/old-files.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
-import { JOIN_FOLDER } from './join-folder.ts';
+import { JOIN_FOLDER } from './data-directories.ts';
 
 const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
 const PLUGINS_FILE = join(JOIN_FOLDER, 'plugins.json');

@@ -19,8 +19,8 @@ import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
+import { DATA_FORMAT } from '../../../../core/events/topics/data-format.ts';
 import { isSystemError } from '../../../../core/kit/errors.ts';
-import { READABLE_LETTER } from '../../../compat/events/data-format.ts';
 import { makePrivateDirectory } from '../../../ensemble/files.ts';
 import { listen } from '../../../ensemble/monitoring.ts';
 import { prepareSocketDirectory, removeSocket, shortPathOf } from '../../../kit/admin/admin-sockets.ts';
@@ -28,9 +28,11 @@ import { sharedNs } from '../../../kit/clock.ts';
 import { lacksSockets } from '../../../kit/disk-traits.ts';
 import { DataDirectoryError, systemCodeOf } from '../../../kit/files/storage-errors.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
+import { JOIN_FOLDER } from './data-directories.ts';
 
-export const JOIN_FOLDER = '.join';
 const GUEST = 'guest-';
+/** Ends the name of a ticket, which has no room for more. */
+const FORMAT_LETTER = DATA_FORMAT.toString(36).toUpperCase();
 const IS_WINDOWS = process.platform === 'win32';
 /** The system cuts the path of a socket after about 104 bytes, and a guest's name takes 23. */
 const FOLDER_BYTES_MAX = 80;
@@ -82,7 +84,7 @@ export class JoinFolder {
 
   async takeTicket(rank: Rank = 'newest'): Promise<Ticket> {
     const time = sharedNs() / 1000n;
-    const name = `${GUEST}${rank === 'last' ? '-' : ''}${time.toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex').slice(1)}${READABLE_LETTER}`;
+    const name = `${GUEST}${rank === 'last' ? '-' : ''}${time.toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex').slice(1)}${FORMAT_LETTER}`;
     const server = net.createServer((socket) => socket.destroy());
     await listen(server, { path: this.#socketOf(name), exclusive: true });
     if (!this.holdsSockets) fs.writeFileSync(join(this.path, name), '');
@@ -90,20 +92,20 @@ export class JoinFolder {
   }
 
   /** Counts the living guests that are newer than this one, or all of them. Removes the sockets of dead ones. */
-  countGuests(after: Pick<Ticket, 'name'> | null = null): Promise<number> {
-    return this.countGuestsWhose((name) => name > (after?.name ?? ''));
+  async countGuests(after: Pick<Ticket, 'name'> | null = null): Promise<number> {
+    return (await this.guestsWhose((name) => name > (after?.name ?? ''))).length;
   }
 
-  /** The same for those whose ticket has such a name. */
-  async countGuestsWhose(matches: (name: string) => boolean): Promise<number> {
+  /** The tickets with such a name whose guests are living. */
+  async guestsWhose(matches: (name: string) => boolean): Promise<readonly string[]> {
     const names = fs.readdirSync(this.path).filter((name) => name.startsWith(GUEST) && matches(name));
     const living = names.map(async (name) => {
       const connection = await connectTo(this.#socketOf(name));
       if (connection === 'nobody') this.#forget(name);
       else if (connection !== 'busy') connection.destroy();
-      return connection !== 'nobody';
+      return connection === 'nobody' ? [] : name;
     });
-    return (await Promise.all(living)).filter(Boolean).length;
+    return (await Promise.all(living)).flat();
   }
 
   /** Restores what the sockets' paths need in the temp folder, which may get cleaned at any time. */

@@ -2,13 +2,13 @@
 
 import type { CatalogChange, CatalogEntry } from '../../../../core/events/plan/catalog.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
+import { checkFormat, FORMAT_NAME, formatAmong } from '../../../../core/events/topics/data-format.ts';
 import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
 import { type Report, readSetting } from '../../../../core/kit/config-problems.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { flag, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
-import { guardedFormatOf, isGuardName, withHiddenNames, withRealNames } from '../../../compat/app/guarded-names.ts';
+import { isGuardName, withRealNames } from '../../../compat/app/guarded-names.ts';
 import { fromHistory } from '../../../compat/app/old-history.ts';
-import { checkFormat, FORMAT_NAME, formatAmong } from '../../../compat/events/data-format.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 
 export const CATALOG_PATH = '/threadkeeper/catalog';
@@ -38,37 +38,31 @@ export interface StoredCatalog {
   /** By stored name. An entry without a version comes from the history. */
   readonly versions: ReadonlyMap<string, number>;
   readonly isComplete: boolean;
-  /** 0 unless a feature has raised the data format. */
-  readonly format: number;
-  /** The children that are no entries: see guarded-names.ts. */
-  readonly guards: ReadonlySet<string>;
 }
 
 /** @throws EventZnodeError or ConfigError for a znode that is not an entry */
 export async function readCatalog(znodes: CatalogReader): Promise<StoredCatalog> {
   const root = await znodes.read(CATALOG_PATH);
   const names = root === null ? [] : await znodes.children(CATALOG_PATH);
-  const [format, guards] = [formatAmong(names), new Set(names.filter(isGuardName))];
-  checkFormat(format);
-  const pipelines = names.filter((name) => !FORMAT_NAME.test(name) && !guards.has(name));
+  checkFormat(formatAmong(names));
+  const pipelines = names.filter((name) => !FORMAT_NAME.test(name) && !isGuardName(name));
   const found = await readChildren(znodes, CATALOG_PATH, pipelines);
   const stored = found.map(({ path, data, version }) => ({ entry: parseCatalogEntry(path, data), version }));
   const versions = new Map(stored.map(({ entry, version }) => [entry.storedName, version]));
   const isComplete = root !== null && root.data.length > 0;
   const older = isComplete ? [] : (await fromHistory(znodes)).filter(({ storedName }) => !versions.has(storedName));
-  return { entries: [...stored.map(({ entry }) => entry), ...older], versions, isComplete, format, guards };
+  return { entries: [...stored.map(({ entry }) => entry), ...older], versions, isComplete };
 }
 
 /** Writes the entries that differ. @returns false if another process has changed one of them: read the catalog again */
 export async function writeCatalog(
   znodes: EventZnodes,
-  { versions, isComplete, guards }: StoredCatalog,
+  { versions, isComplete }: StoredCatalog,
   changes: readonly Pick<CatalogChange, 'before' | 'after'>[],
 ): Promise<boolean> {
   const ops = changes.flatMap(({ before, after }) => {
     const [path, version] = [`${CATALOG_PATH}/${after.storedName}`, versions.get(after.storedName)];
-    const guarded = guardedFormatOf(after.storedName, guards);
-    const data = jsonBytes({ ...(guarded === undefined ? after : withHiddenNames(after, guarded)) });
+    const data = jsonBytes({ ...after });
     if (version === undefined) return { type: 'create', path, data } as const;
     return isSame(before, after) ? [] : ({ type: 'set', path, data, version } as const);
   });

@@ -35,10 +35,8 @@ import {
 } from '../../../../core/events/task-requests/forgotten.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
-import { guardNamesOf } from '../../../compat/app/guarded-names.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
 import { oldKeepNamesOf } from '../../../compat/app/older-comparison.ts';
-import type { FormatRequest } from '../../../compat/app/raise-format.ts';
 import { changeMoves } from '../../../events/moves.ts';
 import { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { type Seams, seamsWith } from '../../../events/shared/seams.ts';
@@ -87,8 +85,6 @@ interface CatalogOptions extends Omit<StoredTopicsOptions, 'kafkaFor' | 'seams'>
   /** Null unless this process shares its pipelines with others. */
   readonly others: OtherProcesses | null;
   readonly isApp: boolean;
-  /** Whether this process has begun without stored data. */
-  readonly hasNewData: boolean;
   /** Why a move has stopped the pipelines; null if none has. */
   readonly heldFor: () => string | null;
   readonly log: Log;
@@ -120,7 +116,6 @@ export class PipelineCatalog implements CatalogAccess {
   readonly #closing = sharedAbort();
   readonly #waiting: WaitingWork;
   #dropping: Promise<null> | null = null;
-  readonly #data: { isNew: boolean };
   #config: Config;
   /** Null unless a topic was renamed. */
   #renamed: RenamedTopics | null = null;
@@ -129,7 +124,6 @@ export class PipelineCatalog implements CatalogAccess {
     const seams = seamsWith(options.log);
     this.#options = { ...options, seams };
     this.#config = options.config;
-    this.#data = { isNew: options.hasNewData };
     this.#znodes = new EventZnodes(options.znodes, seams, options.signal);
     const { eventLog, heldFor, signal } = options;
     const isConfigured = (topic: string): boolean => topicsOf(this.#config).has(topic);
@@ -241,14 +235,6 @@ export class PipelineCatalog implements CatalogAccess {
     return entry?.place == null ? [] : await readOpenLetters(topics, entry, entry.place);
   }
 
-  async raiseFormat(request: FormatRequest, { hasWorkersData } = { hasWorkersData: false }): Promise<void> {
-    const { raiseFormat } = await import('../../../compat/app/raise-format.ts');
-    const { seams, eventLog, config } = this.#options;
-    const znodes = new EventZnodes(this.#options.znodes, seams, this.#closing.signal);
-    const dataDir = eventLog === null || config.ensemble.inMemory ? null : config.ensemble.dataDir;
-    await raiseFormat(request, { znodes, log: seams.log, hasWorkersData, dataDir, data: this.#data });
-  }
-
   /** @param onConverted  a pipeline that has waited for its conversion runs now */
   async converterOf(running: RunningPipelines, onConverted: () => void): Promise<Converter> {
     const { DefinitionConverter } = await import('../../../compat/streams/converter.ts');
@@ -305,9 +291,11 @@ export class PipelineCatalog implements CatalogAccess {
 
   async upgrade(config: Config, checked: CheckedConfig, origin: string): Promise<void> {
     if (await this.#isExempt(config)) return;
-    const { seams, signal } = this.#options;
+    const { seams, signal, others } = this.#options;
     const topics = () => this.#topics(config, signal);
-    await upgradeData({ config, checked, origin, znodes: this.#znodes, topics, log: seams.log });
+    const wait = (ms: number) => seams.clock.wait(ms, signal);
+    const host = { znodes: this.#znodes, topics, log: seams.log, ownId: others?.ownId, wait };
+    await upgradeData({ ...host, config, checked, origin });
   }
 
   async #followRenames(entries: readonly CatalogEntry[]): Promise<void> {
@@ -543,7 +531,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   /** The entry goes last, so that an interrupted call can be repeated. */
-  async #removeEntry({ storedName, name, formerNames }: CatalogEntry, deleted: readonly string[]): Promise<void> {
+  async #removeEntry({ storedName }: CatalogEntry, deleted: readonly string[]): Promise<void> {
     const znodes = this.#znodes;
     // Otherwise a new pipeline of this name would be held for topics that no longer exist.
     const moves = await changeMoves(znodes, (all) => new Map([...all].filter(([topic]) => !deleted.includes(topic))));
@@ -552,8 +540,7 @@ export class PipelineCatalog implements CatalogAccess {
     const pauses = new Pauses({ ...this.#options, time: this.#options.seams });
     await pauses.load();
     await pauses.change(storedName, false);
-    for (const child of [...[name, ...formerNames].flatMap(guardNamesOf), storedName])
-      await znodes.removeTree(`${CATALOG_PATH}/${child}`);
+    await znodes.removeTree(`${CATALOG_PATH}/${storedName}`);
   }
 
   /** Where its state follows the pipeline, the place stays: the next comparison needs its partitions. */

@@ -161,11 +161,6 @@ export class Ensemble {
     return this.#directories?.deleted;
   }
 
-  /** @internal Whether it has started without data on disk. */
-  get hasNewData(): boolean {
-    return this.#directories?.areNew ?? true;
-  }
-
   get config(): EnsembleConfig {
     return this.#options.config;
   }

@@ -4,9 +4,10 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { threadId } from 'node:worker_threads';
 import type { GeneratorHost } from '../../../../core/events/groups/generator-places.ts';
+import { DATA_FORMAT } from '../../../../core/events/topics/data-format.ts';
 import { hasCode } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { READABLE_FORMAT } from '../../../compat/events/data-format.ts';
+import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import { readVersion } from '../../../kit/package-version.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
@@ -24,18 +25,17 @@ export interface ProcessFacts extends GeneratorHost {
   readonly pidSpace: string;
   /** ISO 8601. */
   readonly startedAt: string;
-  /** @internal The pipelines that the process runs. Absent while it starts, and in older releases. */
+  /** @internal The pipelines that the process runs. Absent while it starts. */
   readonly pipelines?: readonly string[];
   /** @internal Encrypts calls to the process. Each session has its own key, and older releases have none. */
   readonly publicKey?: string;
   /** @internal It has its own znode for calls, and takes those of processes that lack its pipelines. Older releases do neither. */
   readonly hasInbox?: true;
-}
-
-export interface OwnFacts extends Omit<ProcessFacts, 'name' | 'generators'> {
-  /** The latest data format that the process can open. Releases up to format 13 don't say. */
+  /** @internal The latest data format that the process can open. */
   readonly readableFormat?: number;
 }
+
+export type OwnFacts = Omit<ProcessFacts, 'name' | 'generators'>;
 
 let ids = 0;
 
@@ -61,7 +61,7 @@ export function ownFacts(id: string, publicKey?: string): OwnFacts {
     id,
     address,
     version: readVersion(),
-    readableFormat: READABLE_FORMAT,
+    readableFormat: DATA_FORMAT,
     pid: process.pid,
     pidSpace: pidSpace(),
     startedAt,
@@ -78,6 +78,18 @@ export function hasEnded({ pid, pidSpace: space }: Pick<ProcessFacts, 'pid' | 'p
   } catch (error) {
     return hasCode(error, 'ESRCH');
   }
+}
+
+/** Whether it runs an earlier release. Such a process was frozen during the upgrade, and can commit nothing. */
+export function isOutdated({ readableFormat = 0 }: ProcessFacts): boolean {
+  return readableFormat < DATA_FORMAT;
+}
+
+/** Those that have a session, and have not certainly ended. */
+export async function readLiveProcesses(znodes: EventZnodes): Promise<readonly ProcessFacts[]> {
+  const names = await znodes.children(PROCESSES_PATH);
+  const found = names.length === 0 ? [] : await znodes.readMany(names.map((name) => `${PROCESSES_PATH}/${name}`));
+  return names.flatMap((name, at) => parseFacts(name, found[at]?.data ?? null) ?? []).filter((one) => !hasEnded(one));
 }
 
 let knownSpace: string | null = null;
@@ -119,6 +131,7 @@ export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts 
     generators: generators.map(String),
     ...(Array.isArray(found.pipelines) && { pipelines: found.pipelines.map(String) }),
     ...(typeof found.publicKey === 'string' && { publicKey: found.publicKey }),
+    ...(typeof found.readableFormat === 'number' && { readableFormat: found.readableFormat }),
     ...(found.hasInbox === true && { hasInbox: true }),
   };
 }

@@ -15,7 +15,7 @@ import { LeaderLatch } from '../../../client/recipes/leader-latch.ts';
 import type { GeneratorLease } from '../../../pipelines/base/config/sharing.ts';
 import type { Lifecycle } from '../../../pipelines/lifecycle/lifecycle.ts';
 
-export const ELECTIONS_PATH = '/threadkeeper/generators';
+export const ELECTIONS_PATH = '/threadkeeper/elections';
 
 interface ElectionsOptions {
   readonly client: Client;

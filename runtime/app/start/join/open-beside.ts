@@ -7,8 +7,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { StandbyThreads } from '../../../ensemble/replicas.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
-import { useOfDirectories } from '../../data/directory/data-directories.ts';
-import { JOIN_FOLDER, JoinFolder } from '../../data/directory/join-folder.ts';
+import { JOIN_FOLDER, useOfDirectories } from '../../data/directory/data-directories.ts';
+import { JoinFolder } from '../../data/directory/join-folder.ts';
 import { type OpenedRuntime, openLoaded } from '../start-runtime.ts';
 import type { Start, Succession } from './succession.ts';
 

@@ -204,7 +204,17 @@ export class Succession {
     if (typeof owner === 'string') return await this.#askForSocket(pid).then(() => null);
     owner.destroy();
     const signal = AbortSignal.timeout(ASK_EVERY_MS);
-    return await this.link.call<readonly string[]>('join.pipelines', '{}', { signal }).catch(() => null);
+    return await this.link.call<readonly string[]>('join.pipelines', '{}', { signal }).catch((error: unknown) => {
+      if (error instanceof RuntimeConnectionError && error.code === 'REFUSED') throw this.#refusalOf(error);
+      return null;
+    });
+  }
+
+  /** An owner of another release refuses every request. */
+  #refusalOf({ cause }: RuntimeConnectionError): DataDirectoryError {
+    const pid = this.#holder()?.pid;
+    const holder = pid === undefined ? '' : `process ${pid} has it, and refuses this one: `;
+    return new DataDirectoryError(this.dataDir, holder + messageOf(cause));
   }
 
   /** Makes the owner a guest before its stop, so that it may follow itself. */
@@ -387,7 +397,7 @@ export class Succession {
         return false;
       }
       if (!(error instanceof RuntimeConnectionError)) throw error;
-      if (error.code === 'REFUSED') throw new DataDirectoryError(this.dataDir, messageOf(error.cause));
+      if (error.code === 'REFUSED') throw this.#refusalOf(error);
       this.log('warn', `waiting to join: ${error.message}`);
       return false;
     }

@@ -1,8 +1,8 @@
 /** Numbers for producers, each used only once: a process reserves a block of them by one znode. */
 
+import { firstFreeIdIn, withCurrentFormat, withFreeId } from '../../../../core/events/topics/data-format.ts';
 import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../../core/events/topics/names.ts';
-import { firstFreeIdIn, withCurrentFormat, withFreeId } from '../../../compat/events/data-format.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 
 /** A writer needs a new number after each refusal, handlers' transactions after 32,767 of them. */

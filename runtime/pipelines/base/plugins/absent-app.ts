@@ -20,7 +20,7 @@ const RESULTS = {
 /** An app's methods, by what they return. `runsOf` also calls the internal ones. A test compares the list with a real app. */
 const METHODS: Readonly<Record<keyof typeof RESULTS, string>> = {
   promise: `publish request status statusOf deadLetters pause resume redrive cancel catchUp stateOf countStates setState timeline
-    historyOf erase reprocess advanceTime get set lock consumer client peek peekUntil peekRuns peekRunCounts peekAbsent peekAbsentKey pauseAbsent raiseFormat
+    historyOf erase reprocess advanceTime get set lock consumer client peek peekUntil peekRuns peekRunCounts peekAbsent peekAbsentKey pauseAbsent
     commandRun commandRuns removeRuns backfill`,
   observable: 'events consume stateOf$ states$ stream watch leader members peek$ peekChanges$',
   list: 'states tasks entries',

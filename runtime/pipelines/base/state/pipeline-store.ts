@@ -26,7 +26,6 @@ import {
 } from '../../../../core/events/state/record-format.ts';
 import { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import type { KeyRange } from '../../../../core/events/store/ordered-store.ts';
-import type { FormatGate } from './format-gate.ts';
 import { type MirrorListener, type MirrorOptions, StateMirror } from './state-mirror.ts';
 import type { StateTopic } from './state-topic.ts';
 
@@ -44,7 +43,6 @@ type StoreListener = Partial<Omit<MirrorListener, 'onApplying'>>;
 interface PipelineStoreOptions extends MirrorOptions {
   readonly kind: StoreKind;
   readonly topic: StateTopic;
-  readonly format?: FormatGate;
 }
 
 /** An event as the index will store it, and the records that do that. */
@@ -55,8 +53,6 @@ export interface Encoded extends WaitingEvent {
 export class PipelineStore {
   readonly kind: StoreKind;
   readonly topic: StateTopic;
-  /** @internal */
-  readonly format: FormatGate | undefined;
   readonly mirror: StateMirror;
   readonly keys = new UncommittedKeys((key) => this.mirror.read((records) => records.key(key)?.text ?? null));
   /** Called before each committed record. It is set only while somebody compares keys with what they were. */
@@ -76,7 +72,6 @@ export class PipelineStore {
   constructor(options: PipelineStoreOptions) {
     this.kind = options.kind;
     this.topic = options.topic;
-    this.format = options.format;
     this.#options = options;
     const listeners = this.#listeners;
     this.mirror = new StateMirror(

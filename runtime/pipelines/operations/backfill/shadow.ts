@@ -61,14 +61,12 @@ export class Shadow {
   #firstFailure: string | null = null;
 
   constructor(live: LiveDefinition, { branch, cutoff }: Plan, options: ShadowOptions) {
-    const { config, services, sink } = live;
+    const { config, services } = live;
     const round = services.rounds.of(config.storedName);
     const operator = live.recipe.operatorOf(branch, cutoff, {
       ...contextOf(config.storedName, config.topic, services),
       ...(round && { round }),
       log: SILENT,
-      // Its entries will be the definition's, so they have the same format.
-      newFormat: sink.intake.store.format?.ask,
       followNotices: (source) => {
         this.#notices.push(source);
         return () => {};
@@ -82,9 +80,8 @@ export class Shadow {
 
   /** Call `close` also if it fails. */
   async open(): Promise<void> {
-    const { partitions, sink } = this.#live;
+    const { partitions } = this.#live;
     const { calls } = this.#parts.links[0]?.operator ?? {};
-    await sink.intake.store.format?.beforeBatch();
     this.#values = new NewValues((await this.#openState(0, 'values')).tables[0] as StateTable);
     for (const partition of partitions) {
       const state = await this.#openState(partition, 'steps');

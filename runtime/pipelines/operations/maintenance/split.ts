@@ -2,7 +2,6 @@
 
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
-import { FormatGate, SPLIT_FEATURE } from '../../base/state/format-gate.ts';
 import { needsChangeLog, partitionsOf } from '../../lifecycle/open-topics.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 
@@ -31,7 +30,6 @@ export async function splitChangeLogs(running: RunningPipelines, name: string | 
     const others = all.map(({ topic }) => topic).join(', ') || 'none';
     throw new RangeError(`${name} is not the change log of operators on Kafka. This process has these: ${others}`);
   }
-  if (chosen.length > 0) await new FormatGate(services.raiseFormat, services.seams).raiseFor(SPLIT_FEATURE);
   const done: SplitTopic[] = [];
   for (const { pipeline, topic, changeLog } of chosen) {
     const input = pipeline.config.topic;

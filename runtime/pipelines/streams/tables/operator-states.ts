@@ -119,8 +119,6 @@ export class OperatorStates {
   async of(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionState>> {
     const room = tableMemory.makeRoom();
     if (room !== null) await room;
-    const raising = partitions.length > 0 ? this.#options.store?.format?.beforeBatch() : null;
-    if (raising != null) await raceAbort(raising, this.#closing.signal);
     if (this.#waitsInBatch) return await this.all(partitions);
     this.#update(partitions);
     return this.ready();

@@ -63,8 +63,6 @@ export interface LoadFailure {
 export interface AppFacts {
   readonly mixedBy: string | null;
   readonly writtenInputs: readonly string[];
-  /** The data formats that the steps may write. Null: any. */
-  readonly formats: readonly number[] | null;
   /** Whether the store of keys is in memory, and may have no room. */
   readonly checksRoom: boolean;
   /** How many records of the change log fit into a transaction. */

@@ -154,11 +154,10 @@ class DefinitionThreads implements StepThreads {
 
   #facts(): AppFacts {
     const { checked, intake, context } = this.#definition;
-    const { format, mirror, topic } = intake.store;
+    const { mirror, topic } = intake.store;
     return {
       mixedBy: context.mixedBy?.() ?? null,
       writtenInputs: inputsOf(checked.config).filter((input) => context.isWritten?.(input)),
-      formats: context.newFormat === undefined ? null : (format?.raised ?? []),
       checksRoom: !mirror.isOnDisk,
       recordsMax: topic.batchMax,
     };

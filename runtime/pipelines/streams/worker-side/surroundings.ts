@@ -3,7 +3,6 @@
  * and collects what they report for its reply.
  */
 
-import { STREAMS_FORMAT } from '../../../../core/compat/formats.ts';
 import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { suspectNamed, suspectOf, TICK_SUSPECT } from '../../../../core/events/operators/thread-suspects.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
@@ -77,16 +76,10 @@ export class Surroundings {
     this.reports.push({ type: 'held', problem });
   }
 
-  #mayWrite(format = STREAMS_FORMAT): boolean {
-    const formats = this.#work?.facts.formats;
-    return formats === null || formats?.includes(format) === true;
-  }
-
   context(): Partial<StepContext> {
     return {
       mixedBy: () => this.work.facts.mixedBy,
       isWritten: (topic) => this.work.facts.writtenInputs.includes(topic),
-      newFormat: (_, format) => () => this.#mayWrite(format),
       onMissingRow: (count = 1) => (this.#misses.count += count),
       waitAlone: this.#waitingResults.waitAlone,
       aroundResult: (name, release) => this.#aroundResult(suspectNamed(name), release),

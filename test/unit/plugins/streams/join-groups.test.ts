@@ -30,7 +30,6 @@ const textOf = ({ side, key, timeMs, source, id, payload }: Waiting<Payload>): s
 
 class Join {
   readonly table = new StateTable({ hasParts: true });
-  mayGroup = true;
   readonly #isGrouped: boolean;
   #joining: Joining<Payload>;
   #states = Join.#newStates();
@@ -101,7 +100,7 @@ class Join {
   #joiningOf(rules: Rules): Joining<Payload> {
     const goesAlone = sidesAlone(rules);
     const values = this.#isGrouped
-      ? new GroupedValues<Payload>({ goesAlone, mayGroup: () => this.mayGroup })
+      ? new GroupedValues<Payload>({ goesAlone })
       : new SingleValues<Payload>({ goesAlone, repeatsPlaces: false });
     return new Joining({ ...rules, ...PINNED_TIME }, values, log);
   }
@@ -141,7 +140,6 @@ function play(seed: number): void {
     });
   };
   for (let batch = 0; batch < 25; batch += 1) {
-    grouped.mayGroup = random.chance(0.9);
     for (let left = random.pick([1, 3, 40, 300]); left > 0; left -= 1) arrive();
     const [key, timeMs, end] = [
       keyOf(),

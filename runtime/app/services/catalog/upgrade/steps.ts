@@ -24,7 +24,7 @@ export interface Upgrade {
 export interface UpgradeStep {
   /** Writes nothing, so the earlier release can still open the data after a refusal. @returns why the start refuses */
   check?(upgrade: Upgrade): readonly NameProblem[] | Promise<readonly NameProblem[]>;
-  /** Runs once all checks have passed, and earlier releases are locked out. It runs again after a crash, and for each pool. */
+  /** Runs once all checks have passed, and earlier releases are locked out. One process runs it at a time, again after a crash, and for each pool. */
   convert?(upgrade: Upgrade): Promise<void>;
 }
 

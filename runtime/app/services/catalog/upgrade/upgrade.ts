@@ -1,23 +1,27 @@
 /**
  * Takes the data of an earlier release to today's format, before a start opens it (E122).
  *
- *     check each step ─▶ write the format ─▶ convert in each step ─▶ note that it is done
+ *     check each step ─▶ write the format ─▶ fence ─▶ convert in each step ─▶ note that it is done
  *
  * A refusal has changed nothing. The format comes before the conversions, so that no earlier release opens half-converted data. Its znode
- * says what is left to do, so the next start continues after a crash.
+ * says what is left to do, and which process does it, so the next start continues after a crash.
  */
 
 import type { ZnodeOp } from '../../../../../core/events/results/znode-op.ts';
+import { DATA_FORMAT, FORMAT_CHILD, withCurrentFormat } from '../../../../../core/events/topics/data-format.ts';
 import { jsonBytes, parseJsonZnode } from '../../../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../../../core/kit/errors.ts';
-import { DATA_FORMAT, FORMAT_CHILD, withCurrentFormat } from '../../../../compat/events/data-format.ts';
+import { isGuardName } from '../../../../compat/app/guarded-names.ts';
 import type { EventZnodes } from '../../../../events/shared/event-znodes.ts';
 import { HISTORY_PATH } from '../../../config/live/config-history.ts';
+import { readLiveProcesses } from '../../health/process-facts.ts';
 import { CATALOG_PATH, readCatalog } from '../catalog-znodes.ts';
+import { refuseOlderWorkers } from './older-processes.ts';
 import type { Upgrade } from './steps.ts';
 
 const FORMAT_PATH = `${CATALOG_PATH}/${FORMAT_CHILD}`;
+const LOOK_MS = 250;
 
 /** What is left to do. */
 interface Remainder {
@@ -25,85 +29,126 @@ interface Remainder {
   readonly isFirst: boolean;
   /** The stored names of the pipelines that an earlier release has run last. */
   readonly earlier: readonly string[];
+  /** The id of the process that runs the steps. */
+  readonly by?: string | undefined;
 }
 
-const NOTHING_LEFT: Remainder = { isFirst: false, earlier: [] };
+/** Its version is null until the data has today's format. */
+type StoredRemainder = Remainder & { readonly version: number | null };
 
 export interface UpgradeHost extends Pick<Upgrade, 'config' | 'checked' | 'znodes' | 'log'> {
   readonly topics: () => Promise<Upgrade['topics']>;
   /** The configuration's name in a refusal. */
   readonly origin: string;
+  /** Undefined unless other processes share the ensemble. */
+  readonly ownId: string | undefined;
+  /** @throws when the process stops */
+  readonly wait: (ms: number) => Promise<void>;
 }
 
-/** @throws ConfigError if a step refuses */
+/** @throws ConfigError if a step refuses; Error if a worker of an earlier release has started meanwhile */
 export async function upgradeData(host: UpgradeHost): Promise<void> {
   const { znodes, checked } = host;
-  const stored = await readRemainder(znodes);
-  const remainder = stored ?? (await surveyData(znodes));
-  const pipelines = checked.pipelines.filter(({ config }) => remainder.earlier.includes(config.storedName));
-  if (!remainder.isFirst && pipelines.length === 0) {
-    // A plain ensemble has no znodes of ours.
-    if (stored === null && checked.topics.length > 0) await writeFormat(znodes, remainder);
-    return;
+  const own = checked.pipelines.map(({ config }) => config.storedName);
+  let awaited: string | undefined;
+  for (;;) {
+    const stored = (await readRemainder(znodes)) ?? (await surveyData(znodes));
+    if (!stored.isFirst && !stored.earlier.some((name) => own.includes(name))) {
+      // A plain ensemble has no znodes of ours.
+      if (stored.version !== null || checked.topics.length === 0 || (await store(znodes, stored))) return;
+      continue;
+    }
+    const other = await findConverter(stored, host);
+    if (other === undefined && (await runSteps(stored, host))) return;
+    if (other !== undefined && other !== awaited)
+      host.log.info(`waiting for process ${other}, which converts the data`);
+    awaited = other;
+    await host.wait(LOOK_MS);
   }
+}
+
+/** @returns the name of another live process that runs the steps */
+async function findConverter({ by }: Remainder, { znodes, ownId }: UpgradeHost): Promise<string | undefined> {
+  if (by === undefined || by === ownId) return undefined;
+  return (await readLiveProcesses(znodes)).find(({ id }) => id === by)?.name;
+}
+
+/** @returns false if another process was faster */
+async function runSteps(stored: StoredRemainder, host: UpgradeHost): Promise<boolean> {
+  const { znodes, checked, origin, ownId } = host;
   const { UPGRADE_STEPS } = await import('./steps.ts');
   const { entries } = await readCatalog(znodes);
+  const own = checked.pipelines.map(({ config }) => config.storedName);
   // A pipeline that was forgotten meanwhile is a new one.
-  const known = pipelines.filter(({ config }) => entries.some(({ storedName }) => storedName === config.storedName));
-  const upgrade: Upgrade = { ...host, pipelines: known, entries, topics: await host.topics() };
+  const known = stored.earlier.filter((name) => entries.some(({ storedName }) => storedName === name));
+  const pipelines = checked.pipelines.filter(({ config }) => known.includes(config.storedName));
+  const upgrade: Upgrade = { ...host, pipelines, entries, topics: await host.topics() };
+
   const refusals = [];
   for (const step of UPGRADE_STEPS) refusals.push(...((await step.check?.(upgrade)) ?? []));
-  if (refusals.length > 0) throw new ConfigError(refusals.map((refusal) => ({ origin: host.origin, ...refusal })));
-  if (stored === null) {
-    await writeFormat(znodes, remainder);
-    host.log.info(`the data has format ${DATA_FORMAT} now, which earlier releases cannot open`);
+  if (refusals.length > 0) {
+    // The checks may have seen what another process has half converted.
+    if (((await readRemainder(znodes))?.version ?? null) !== stored.version) return false;
+    throw new ConfigError(refusals.map((refusal) => ({ origin, ...refusal })));
   }
-  for (const step of UPGRADE_STEPS) await step.convert?.(upgrade);
-  await noteDone(znodes, new Set(pipelines.map(({ config }) => config.storedName)));
+
+  if (!(await store(znodes, { ...stored, by: ownId }))) return false;
+  if (stored.version === null) host.log.info(`the data has format ${DATA_FORMAT} now, which earlier releases refuse`);
+  const claimed = { ...stored, by: undefined, version: (stored.version ?? -1) + 1 };
+  try {
+    if (stored.isFirst) await lockOut(stored, host);
+    for (const step of UPGRADE_STEPS) await step.convert?.(upgrade);
+  } catch (error) {
+    // After a failed reload, this process lives on, and others must not wait for it.
+    await Promise.allSettled([store(znodes, claimed)]);
+    throw error;
+  }
+  return await store(znodes, { ...claimed, isFirst: false, earlier: known.filter((name) => !own.includes(name)) });
 }
 
-/** @returns null if the data does not have today's format yet */
-async function readRemainder(znodes: EventZnodes): Promise<(Remainder & { readonly version: number }) | null> {
+async function lockOut({ earlier }: Remainder, { znodes, ownId }: UpgradeHost): Promise<void> {
+  if (ownId !== undefined) {
+    // One that has started since our own start has either read the format, or is listed by now.
+    await refuseOlderWorkers(znodes);
+    await (await import('./fence.ts')).fenceOlderWorkers(znodes, earlier);
+  }
+  for (const child of (await znodes.children(CATALOG_PATH)).filter(isGuardName))
+    await znodes.removeTree(`${CATALOG_PATH}/${child}`);
+}
+
+async function readRemainder(znodes: EventZnodes): Promise<StoredRemainder | null> {
   const found = await znodes.read(FORMAT_PATH);
   if (found === null) return null;
-  const { isFirst, earlier } = parseJsonZnode(FORMAT_PATH, found.data);
-  return { isFirst: isFirst === true, earlier: Array.isArray(earlier) ? earlier : [], version: found.version };
+  const { isFirst, earlier, by } = parseJsonZnode(FORMAT_PATH, found.data);
+  return {
+    isFirst: isFirst === true,
+    earlier: Array.isArray(earlier) ? earlier : [],
+    by: typeof by === 'string' ? by : undefined,
+    version: found.version,
+  };
 }
 
-async function surveyData(znodes: EventZnodes): Promise<Remainder> {
-  const [{ entries, format }, history, ids] = await Promise.all([
+async function surveyData(znodes: EventZnodes): Promise<StoredRemainder> {
+  const [{ entries }, history, ids] = await Promise.all([
     readCatalog(znodes),
     znodes.children(HISTORY_PATH),
     znodes.read(PRODUCER_IDS_PATH),
   ]);
-  // Another process has been faster, and these entries may be its own.
-  if (format === DATA_FORMAT) return (await readRemainder(znodes)) ?? NOTHING_LEFT;
   const hasOldLog = ids !== null && parseJsonZnode(PRODUCER_IDS_PATH, ids.data).format !== DATA_FORMAT;
   const earlier = entries.map(({ storedName }) => storedName);
-  return { isFirst: hasOldLog || history.length > 0 || earlier.length > 0, earlier };
+  return { isFirst: hasOldLog || history.length > 0 || earlier.length > 0, earlier, version: null };
 }
 
-/** Writes it to the catalog and to the event log at once. */
-async function writeFormat(znodes: EventZnodes, { isFirst, earlier }: Remainder): Promise<void> {
-  await znodes.ensure(CATALOG_PATH);
-  for (;;) {
-    const [written, ids] = await znodes.readMany([FORMAT_PATH, PRODUCER_IDS_PATH]);
-    if (written != null) return;
-    const ops: ZnodeOp[] = [{ type: 'create', path: FORMAT_PATH, data: jsonBytes({ isFirst, earlier }) }];
-    if (ids != null) {
-      const data = jsonBytes(withCurrentFormat(parseJsonZnode(PRODUCER_IDS_PATH, ids.data)));
-      ops.push({ type: 'set', path: PRODUCER_IDS_PATH, data, version: ids.version });
-    }
-    if ((await znodes.commit(ops)) === 'committed') return;
+/** The first call writes the format, to the catalog and to the event log at once. @returns false if another process was faster */
+async function store(znodes: EventZnodes, { version, ...remainder }: StoredRemainder): Promise<boolean> {
+  const data = jsonBytes(remainder);
+  if (version !== null)
+    return (await znodes.commit([{ type: 'set', path: FORMAT_PATH, data, version }])) === 'committed';
+  const [ids] = await Promise.all([znodes.read(PRODUCER_IDS_PATH), znodes.ensure(CATALOG_PATH)]);
+  const ops: ZnodeOp[] = [{ type: 'create', path: FORMAT_PATH, data }];
+  if (ids !== null) {
+    const fields = withCurrentFormat(parseJsonZnode(PRODUCER_IDS_PATH, ids.data));
+    ops.push({ type: 'set', path: PRODUCER_IDS_PATH, data: jsonBytes(fields), version: ids.version });
   }
-}
-
-async function noteDone(znodes: EventZnodes, converted: ReadonlySet<string>): Promise<void> {
-  for (;;) {
-    const stored = await readRemainder(znodes);
-    if (stored === null) return;
-    const data = jsonBytes({ isFirst: false, earlier: stored.earlier.filter((name) => !converted.has(name)) });
-    const op = { type: 'set', path: FORMAT_PATH, data, version: stored.version } as const;
-    if ((await znodes.commit([op])) === 'committed') return;
-  }
+  return (await znodes.commit(ops)) === 'committed';
 }

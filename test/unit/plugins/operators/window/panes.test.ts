@@ -19,8 +19,9 @@ import { assert, suite } from '../../../../support/suite.ts';
 const t = suite('plugins/operators/window/panes', { timeoutMs: 120_000 });
 
 const MINUTE_MS = 60_000;
-/** As beside a process of an older release. */
-const WITHOUT_PANES = { newFormat: () => () => false };
+/** A window with `collect` has no panes. */
+const UNPANED = { unpaned: { by: 'collect', of: 'id', max: 1 } };
+const withoutUnpaned = (seen: unknown): string => JSON.stringify(seen).replaceAll(/,\\?"unpaned\\?":\[[^\]]*\]/g, '');
 const everyMinute = (minutes: number) => ({ hopping: { sizeMs: minutes * MINUTE_MS, everyMs: MINUTE_MS } });
 const at = (seconds: number, partitionkey = 'k') => ({ time: second(seconds), partitionkey, data: {} });
 const hasPanes = ({ state }: OperatorBench): boolean => state.names().some((name) => groupOfPanes(name) !== null);
@@ -45,16 +46,19 @@ async function compare(
   const steps = [...storyOf(random, first.hopping, 240).map(changed), LAST_STEP];
   const all = deploys(random, first);
   let [bench, expected] = [await operatorBench(window, first), await operatorBench(window, first)];
+  const assertSame = (seen: unknown, unpaned: unknown) =>
+    assert.is(JSON.stringify(seen), withoutUnpaned(unpaned), `seed ${seed}`);
   for (const options of all) {
     const { nowMs } = bench;
     bench = Object.assign(await operatorBench(window, options, bench.state), { nowMs });
-    expected = Object.assign(await operatorBench(window, options, expected.state, WITHOUT_PANES), { nowMs });
+    const unpaned = { ...options, aggregates: { ...Reflect.get(options, 'aggregates'), ...UNPANED } };
+    expected = Object.assign(await operatorBench(window, unpaned, expected.state), { nowMs });
     for (const [index, step] of steps.splice(0, Math.ceil(241 / all.length)).entries()) {
-      if (index % 10 === 0) assert.equal(viewOf(bench), viewOf(expected), `seed ${seed}`);
-      assert.equal(play(bench, step), play(expected, step), `seed ${seed}`);
+      if (index % 10 === 0) assertSame(viewOf(bench), viewOf(expected));
+      assertSame(play(bench, step), play(expected, step));
     }
   }
-  assert.equal(playRest(bench), playRest(expected), `seed ${seed}`);
+  assertSame(playRest(bench), playRest(expected));
   assert.not.ok(hasPanes(expected));
 }
 
@@ -187,29 +191,11 @@ t('partitions that have closed up to different times can be poured together', as
   assert.equal(restOf(grown).sort(), [...restOf(ahead), ...restOf(behind)].sort());
 });
 
-t(
-  'only a window that can use panes asks for the new data format, and one that is too fine without them warns',
-  async () => {
-    const asks = async (options: object) => {
-      let hasAsked = false;
-      const newFormat = () => {
-        hasAsked = true;
-        return () => true;
-      };
-      const { lines } = await operatorBench(window, options, new StateTable(), { newFormat });
-      return [hasAsked, lines.length];
-    };
-    const aggregates = { ids: { by: 'collect', of: 'id' } };
-    assert.equal(await asks(everyMinute(2)), [true, 0]);
-    for (const options of [
-      everyMinute(1),
-      { tumbling: { sizeMs: 5 } },
-      { ...everyMinute(2), early: true },
-      { ...everyMinute(2), aggregates },
-    ])
-      assert.equal(await asks(options), [false, 0]);
-    assert.equal(await asks({ ...everyMinute(10_000), aggregates }), [false, 1]);
-  },
-);
+t('a window that is too fine without panes warns', async () => {
+  const warningsOf = async (options: object) => (await operatorBench(window, options)).lines.length;
+  assert.is(await warningsOf(everyMinute(10_000)), 0);
+  assert.is(await warningsOf({ ...everyMinute(2), aggregates: UNPANED }), 0);
+  assert.is(await warningsOf({ ...everyMinute(10_000), aggregates: UNPANED }), 1);
+});
 
 t.run();

@@ -1,4 +1,4 @@
-/** The app of rollback.test.ts, on any build. As a program, it is the worker of the `Deploy` that its argument has as JSON. */
+/** The app of open-work.test.ts, on any build. As a program, it is the worker of the `Deploy` that its argument has as JSON. */
 
 import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
@@ -22,6 +22,8 @@ export interface Deploy {
   readonly diesInRetry?: boolean;
   /** How far the worker's clock is ahead. */
   readonly aheadMs?: number;
+  /** Default: a data directory. */
+  readonly shared?: { readonly ensemble: object; readonly propagator: { use: string; options: object } };
 }
 
 /** A mail hangs or fails up to the deploy with this number. */
@@ -80,7 +82,8 @@ if (program === import.meta.filename) {
   const { now } = Date;
   Date.now = () => now() + (deploy.aheadMs ?? 0);
   const pipelines = [deploy.child, { name: 'mail', handler: { stopTimeoutMs: 500 } }];
-  const { app, mails } = await appOf(deploy, { config: { ensemble: { ui: { port: deploy.port } }, pipelines } });
+  const ensemble = { ...deploy.shared?.ensemble, ui: { port: deploy.port } };
+  const { app, mails } = await appOf(deploy, { config: { ...deploy.shared, ensemble, pipelines } });
   await app.start();
   console.log('working');
   if (deploy.diesInRetry) await mails.retry({});

@@ -1,26 +1,23 @@
 // timeout: 900s
-/**
- * An upgrade can be rolled back (E122). The last release and this build take turns on one data directory, and each finishes the work that
- * the other has left open. If you store something in a new way, leave an example of it open here.
- */
+/** This build finishes the jobs and runs that an earlier release has left open. If you store something in a new way, leave it open here. */
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { openKafkaSite } from '../support/kafka-site.ts';
 import { builtRelease, builtUnnumbered, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
-import { appOf, CALLS_FILE, type Deploy, KEEP_MS } from './rollback-app.ts';
+import { appOf, CALLS_FILE, type Deploy, KEEP_MS } from './open-work-app.ts';
 
-const t = suite('release/rollback', { timeoutMs: 400_000 });
-const main = join(import.meta.dirname, 'rollback-app.js');
+const t = suite('release/open-work', { timeoutMs: 400_000 });
+const main = join(import.meta.dirname, 'open-work-app.js');
 const ROOTS = {
   new: THIS_CHECKOUT,
-  old: await builtRelease(),
-  '0.1.2': await builtRelease(RELEASES['0.1.2']),
+  old: await builtRelease(RELEASES['0.1.4']),
   '0.1.1': await builtRelease(RELEASES['0.1.1']),
   unnumbered: await builtUnnumbered(),
 };
@@ -35,7 +32,7 @@ let deploys: number;
 let running: { readonly worker: ThreadkeeperProcess; readonly web: Web } | undefined;
 
 t.before.each(() => {
-  [folder, deploys] = [makeTemporaryDirectory('rollback'), 0];
+  [folder, deploys] = [makeTemporaryDirectory('open-work'), 0];
 });
 t.after.each(async () => {
   await end('kill');
@@ -97,7 +94,7 @@ async function finishJobs({ mails, reports }: Web): Promise<void> {
   const last = deploys - 1;
   assert.is(await mails.result(`${last}/done`), last);
   assert.is((await mails.get(`${last}/later`))?.phase, 'delayed');
-  // The unnumbered build changes the store of keys, but not its index of phases.
+  // The unnumbered build has no index of phases.
   assert.equal(
     (await collect(mails.list({ phase: 'delayed' }))).map(({ key }) => key),
     [`${last}/backoff`, `${last}/later`],
@@ -145,21 +142,34 @@ async function finishRuns({ orders, children }: Web, { of = deploys - 1, childNa
   );
 }
 
-/** Release 0.1.1 and the unnumbered build would refuse the data if this work had raised its format. */
-const TURNS = {
-  stop: ['old', 'new', 'old', 'new', '0.1.1', 'new', 'unnumbered', 'new'],
-  kill: ['old', 'new', 'old', 'new', '0.1.2', 'new', '0.1.1', 'new'],
-} as const;
+async function continueFrom(old: keyof typeof ROOTS, how: keyof typeof ENDS, more: Partial<Deploy> = {}) {
+  for (const age of [old, 'new', 'new'] as const) {
+    const web = await deploy(age, more);
+    if (deploys > 1) await Promise.all([finishJobs(web), finishRuns(web)]);
+    if (deploys < 3) await Promise.all([openJobs(web), openRuns(web)]);
+    await end(how);
+  }
+}
 
-for (const how of ['stop', 'kill'] as const)
-  t(`open jobs and runs survive an upgrade, a rollback and another upgrade, each after a ${how}`, async () => {
-    for (const age of TURNS[how]) {
-      const web = await deploy(age);
-      if (deploys > 1) await Promise.all([finishJobs(web), finishRuns(web)]);
-      await Promise.all([openJobs(web), openRuns(web)]);
-      await end(how);
-    }
-  });
+for (const [old, how] of [
+  ['old', 'stop'],
+  ['old', 'kill'],
+  ['0.1.1', 'kill'],
+  ['unnumbered', 'stop'],
+] as const)
+  t(`the open jobs and runs of the ${old} build survive the upgrade and a restart, each after a ${how}`, () =>
+    continueFrom(old, how),
+  );
+
+t('so do they on Kafka', async () => {
+  const site = await openKafkaSite(2);
+  const { ensemble, propagator } = site.optionsOf('worker').config;
+  const shared = {
+    ensemble,
+    propagator: { ...propagator, options: { ...propagator.options, sessionTimeoutMs: 6000 } },
+  };
+  await continueFrom('old', 'kill', { shared }).finally(() => end('kill').then(site.close));
+});
 
 /** Leaves ended runs, a mail in its first backoff, and a mail that has had no attempt. */
 async function leaveWorkForLater(web: Web): Promise<void> {
@@ -189,69 +199,52 @@ async function expireAndRetry({ app, mails, reports, orders }: Web): Promise<voi
   }
 }
 
-t(
-  'each release deletes the expired runs of the other, continues its retries, and finds removed runs gone',
-  async () => {
-    for (const age of ['old', 'new', 'old', 'new'] as const) {
-      const web = await deploy(age, { aheadMs: deploys * 2 * KEEP_MS });
-      // Its last job has expired, so the id is new again.
-      await web.reports.start(deploys, { key: 'again', id: 'once' });
-      assert.is(await web.reports.result('again'), deploys);
-      if (deploys > 2) assert.is(await web.mails.get('1/tried'), undefined);
-      if (deploys > 1) await expireAndRetry(web);
-      if (deploys === 2) assert.is(await web.mails.remove({ phase: 'failed' }), 2);
-      if (deploys < 4) await leaveWorkForLater(web);
-      await end(age === 'new' ? 'kill' : 'stop');
-    }
-  },
-);
+t('it deletes the expired runs of the release, and continues its retries', async () => {
+  for (const age of ['old', 'new'] as const) {
+    const web = await deploy(age, { aheadMs: deploys * 2 * KEEP_MS });
+    // Its last job has expired, so the id is new again.
+    await web.reports.start(deploys, { key: 'again', id: 'once' });
+    assert.is(await web.reports.result('again'), deploys);
+    await (age === 'old' ? leaveWorkForLater(web) : expireAndRetry(web));
+    await end('stop');
+  }
+});
 
-t('the release continues the runs of a workflow that this build has renamed', async () => {
+t('it continues the runs of a workflow that the upgrade renames', async () => {
   await openRuns(await deploy('old'));
   await end('stop');
-  const upgraded = await deploy('new', RENAMED);
-  await finishRuns(upgraded);
-  await openRuns(upgraded);
-  await upgraded.children('parcel').start(null, { key: 'by its old name' });
-  await end('kill');
-  const back = await deploy('old', RENAMED);
-  await finishRuns(back, { childName: 'shipment' });
-  await untilPhase(back.children(), 'by its old name', 'suspended');
+  await finishRuns(await deploy('new', RENAMED));
 });
 
 t('the old name reaches a workflow that the unnumbered build has renamed', async () => {
-  await openRuns(await deploy('old'));
+  await openRuns(await deploy('unnumbered'));
   await end('stop');
   await deploy('unnumbered', RENAMED);
   await end('stop');
   await finishRuns(await deploy('new', { child: { name: 'shipment' } }), { of: 1 });
 });
 
-for (const [first, second] of [
-  ['new', 'old'],
-  ['old', 'new'],
-] as const)
-  t(`the ${second} worker finishes a bulk retry in which the ${first} one was killed`, async () => {
-    const keys = Array.from({ length: 2000 }, (_, at) => String(at));
-    const { mails } = await deploy('old');
-    // Every other job fails again, and so matches the selection again.
-    await Promise.all(keys.map((key, at) => mails.start({ failsUntil: at % 2 === 0 ? 1 : 9 }, { key, attempts: 1 })));
-    await eventually(async () => (await mails.counts()).failed === keys.length, { everyMs: 200 });
-    await end('stop');
-    await deploy(first, { diesInRetry: true });
-    assert.is(await running?.worker.ended, null);
-    await end('kill');
+t('it finishes a bulk retry in which the release was killed', async () => {
+  const keys = Array.from({ length: 2000 }, (_, at) => String(at));
+  const { mails } = await deploy('old');
+  // Every other job fails again, and so matches the selection again.
+  await Promise.all(keys.map((key, at) => mails.start({ failsUntil: at % 2 === 0 ? 1 : 9 }, { key, attempts: 1 })));
+  await eventually(async () => (await mails.counts()).failed === keys.length, { everyMs: 200 });
+  await end('stop');
+  await deploy('old', { diesInRetry: true });
+  assert.is(await running?.worker.ended, null);
+  await end('kill');
 
-    const next = await deploy(second);
-    await eventually(
-      async () => {
-        const [{ done, failed }, calls] = [await next.mails.counts(), countCalls()];
-        const retried = keys.filter((key) => (calls.get(`mail ${key}`) ?? 0) > 1).length;
-        assert.equal({ done, failed, retried }, { done: 1000, failed: 1000, retried: 2000 });
-        return true;
-      },
-      { everyMs: 200 },
-    );
-  });
+  const next = await deploy('new');
+  await eventually(
+    async () => {
+      const [{ done, failed }, calls] = [await next.mails.counts(), countCalls()];
+      const retried = keys.filter((key) => (calls.get(`mail ${key}`) ?? 0) > 1).length;
+      assert.equal({ done, failed, retried }, { done: 1000, failed: 1000, retried: 2000 });
+      return true;
+    },
+    { everyMs: 200 },
+  );
+});
 
 t.run();
