@@ -139,7 +139,6 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'runtime/events/shared/owner-errors.ts': "Kafka's protocol has no other field for our code",
   'runtime/kit/default-export.ts': 'errors of Node.js',
   'runtime/kit/typescript-modules.ts': 'errors of Node.js',
-  'runtime/compat/app/older-replay.ts': 'an older process refuses an unknown option without a code of its own',
 };
 
 const ASKS_CLASS = /instanceof (?:Range|Type)Error|[[=] ?'?(?:Range|Type)Error\b/;

@@ -8,7 +8,6 @@ import { formatZxid } from '../../core/kit/zxid.ts';
 import { BackupRun, type CopyProgress } from '../app/data/backup/copy.ts';
 import type { BackupPoint, MomentFile, PartitionEnd } from '../app/data/backup/moment.ts';
 import { BackupError, LINKS_PREFIX } from '../app/data/directory/folder.ts';
-import { endsIn } from '../compat/cli/older-process.ts';
 import type { AdminClient } from '../kit/admin/admin-client.ts';
 import { systemCodeOf } from '../kit/files/storage-errors.ts';
 import { type AskFlags, ask, asking, askStream } from './base/asking.ts';
@@ -59,7 +58,7 @@ async function takeMoment(client: AdminClient): Promise<BackupPoint> {
     if (piece.type === 'moment') return { ...piece.moment, files, ends };
     if (piece.type === 'files') {
       files.push(...piece.files);
-      ends.push(...endsIn(piece));
+      ends.push(...piece.ends);
     } else if (!told.has(piece.reason)) {
       told.add(piece.reason);
       console.error(`waiting: ${piece.reason}`);

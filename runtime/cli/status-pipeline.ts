@@ -3,20 +3,27 @@
 import { handlerPipelineOf } from '../../core/events/plan/config-shape.ts';
 import { countText } from '../../core/kit/findings/finding.ts';
 import type { RuntimeStatus } from '../app/services/health/runtime-status.ts';
-import { currentStatus } from '../compat/app/status.ts';
 import type { PipelineStatus, PipelinesStatus } from '../pipelines/base/pipeline-status.ts';
 import { UsageError } from './base/asking.ts';
 import { printable } from './base/printing.ts';
 import { wrapped, wrappedTable } from './base/wrapping.ts';
-import { flowsOf, formatDuplicates, formatFlows, formatHealth, formatMemory, withoutFindings } from './status.ts';
+import {
+  flowsOf,
+  formatDuplicates,
+  formatFlows,
+  formatHealth,
+  formatMemory,
+  fullStatus,
+  withoutFindings,
+} from './status.ts';
 
 /** @param width  Infinity wraps nothing @throws UsageError for an unknown name */
 export function formatPipeline(sent: RuntimeStatus, name: string, width: number): string {
-  const status = currentStatus(statusOfPipeline(sent, name));
+  const status = fullStatus(statusOfPipeline(sent, name));
   const [verdict, ...health] = formatHealth(status);
   const { memory, topics } = status.pipelines;
   const details = [...formatFlows(flowsOf(status)), ...formatMemory(memory), ...formatDuplicates(topics)];
-  const others = currentStatus(sent).findings.length - status.findings.length;
+  const others = fullStatus(sent).findings.length - status.findings.length;
   return [
     `${name}: ${verdict}`,
     ...health.map((text) => wrapped(text, width)),
@@ -31,7 +38,7 @@ export function formatPipeline(sent: RuntimeStatus, name: string, width: number)
  * @throws UsageError for an unknown name
  */
 export function statusOfPipeline(sent: RuntimeStatus, name: string): RuntimeStatus {
-  const status = currentStatus(sent);
+  const status = fullStatus(sent);
   const reports = [status.pipelines, ...status.processes.flatMap(({ report }) => report ?? [])];
   const flows = reports.flatMap(({ pipelines }) => pipelines);
   // A pipeline that no process runs may still have a finding.

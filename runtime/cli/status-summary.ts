@@ -6,18 +6,18 @@
 import { countText } from '../../core/kit/findings/finding.ts';
 import { describeConnection } from '../app/services/ensemble/connection.ts';
 import type { RuntimeStatus } from '../app/services/health/runtime-status.ts';
-import { currentStatus, UNKNOWN_WORK } from '../compat/app/status.ts';
 import { formatTable, printable } from './base/printing.ts';
 import { wrapped } from './base/wrapping.ts';
 import {
-  type CurrentStatus,
   type Flow,
+  type FullStatus,
   flowsOf,
   formatBackup,
   formatDuplicates,
   formatDuration,
   formatHealth,
   formatMemory,
+  fullStatus,
   withoutFindings,
 } from './status.ts';
 
@@ -30,7 +30,7 @@ const LONG_WAIT_MS = 1000;
 const HEADS = ['pipeline', 'state', 'handled', 'waiting', 'running', 'failed'];
 
 export function formatSummary(sent: RuntimeStatus, width: number): string {
-  const status = currentStatus(sent);
+  const status = fullStatus(sent);
   const { connection, pipelines } = status;
   const flows = flowsOf(status);
   const notes = [...flows.flatMap(notesOf), ...formatMemory(pipelines.memory), ...formatDuplicates(pipelines.topics)];
@@ -51,7 +51,7 @@ export function formatSummary(sent: RuntimeStatus, width: number): string {
   return paragraphs.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n');
 }
 
-function formatRows(flows: readonly Flow[], status: CurrentStatus, width: number): readonly string[] {
+function formatRows(flows: readonly Flow[], status: FullStatus, width: number): readonly string[] {
   if (flows.length === 0) return [];
   const shown = chosen(flows, status);
   const [heads = '', ...rows] = formatTable(HEADS, shown.map(cellsOf)).split('\n');
@@ -68,7 +68,7 @@ function formatRows(flows: readonly Flow[], status: CurrentStatus, width: number
   return [heads, ...lines, ...(more === 0 ? [] : [`and ${more} more, in which nothing waits or has failed`])];
 }
 
-function chosen(flows: readonly Flow[], { findings, notices = [] }: CurrentStatus): readonly Flow[] {
+function chosen(flows: readonly Flow[], { findings, notices = [] }: FullStatus): readonly Flow[] {
   const named = new Set([...findings, ...notices].map(({ pipeline }) => pipeline));
   const isQuiet = (flow: Flow): boolean =>
     !named.has(flow.name) &&
@@ -83,12 +83,7 @@ function chosen(flows: readonly Flow[], { findings, notices = [] }: CurrentStatu
 function cellsOf(flow: Flow): readonly string[] {
   const { name, handled, work, queue } = flow;
   const counts = [work.waiting, queue?.running ?? work.running, failedOf(flow)];
-  return [
-    name.length > NAME_MAX ? '' : name,
-    stateOf(flow),
-    String(handled),
-    ...counts.map((count) => (work === UNKNOWN_WORK ? '-' : String(count))),
-  ];
+  return [name.length > NAME_MAX ? '' : name, stateOf(flow), String(handled), ...counts.map(String)];
 }
 
 function stateOf({ state, queue }: Flow): string {
@@ -115,8 +110,8 @@ function obstaclesOf({ generator, work, queue, retrying, parked, deadLetters }: 
     ...(isGeneratorFine ? [] : [`generator ${generator}`]),
     ...((work.oldestWaitingMs ?? 0) < LONG_WAIT_MS ? [] : [`longest wait ${formatDuration(work.oldestWaitingMs)}`]),
     ...Object.entries(counts).flatMap(([what, count]) => (count === 0 ? [] : `${count} ${what}`)),
-    // A queue's column counts failed runs, and unknown work has no count of failures.
-    ...(deadLetters > 0 && (queue || work === UNKNOWN_WORK) ? [countText(deadLetters, 'dead letter')] : []),
+    // A queue's column counts failed runs.
+    ...(deadLetters > 0 && queue ? [countText(deadLetters, 'dead letter')] : []),
   ];
 }
 
@@ -134,7 +129,7 @@ const VERBS: Readonly<Record<string, readonly [one: string, several: string]>> =
 };
 
 /** Such as `replica 2 leads, 1 and 3 follow; ports 2181, 2182, 2183`. */
-function formatReplicas({ replicas }: CurrentStatus): string {
+function formatReplicas({ replicas }: FullStatus): string {
   const roleOf = ({ role }: (typeof replicas)[number]) =>
     role.active && role.state in VERBS ? role.state : 'inactive';
   const roles = Object.entries(VERBS).flatMap(([role, [one, several]]) => {
@@ -155,7 +150,7 @@ function formatReplicas({ replicas }: CurrentStatus): string {
   return roles.length === 0 ? 'no replica responds' : [`replica ${roles.join(', ')}`, ...ports].join('; ');
 }
 
-function formatProcesses({ processes }: CurrentStatus): readonly string[] {
+function formatProcesses({ processes }: FullStatus): readonly string[] {
   const names = processes.map(({ name, report }) => (report === null ? `${name} (does not answer)` : name));
   return names.length === 0 ? [] : [`processes: ${names.join(', ')}`];
 }

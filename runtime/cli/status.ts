@@ -16,7 +16,6 @@ import {
 } from '../app/services/health/combined-flows.ts';
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
 import { combineStreams, type Stream } from '../app/services/health/stream-flows.ts';
-import { currentStatus, UNKNOWN_WORK } from '../compat/app/status.ts';
 import type { MemoryStatus, PipelineStatus, TopicStatus } from '../pipelines/base/pipeline-status.ts';
 import { formatTable } from './base/printing.ts';
 import { mebibytes } from './base/progress.ts';
@@ -28,10 +27,16 @@ const PORT_COLUMNS = [
   { key: 'metricsPort', head: 'metrics' },
 ] as const;
 
-export type CurrentStatus = ReturnType<typeof currentStatus>;
+export type FullStatus = ReturnType<typeof fullStatus>;
+
+/** Fills in the members that the public type leaves optional. */
+export function fullStatus(sent: RuntimeStatus) {
+  const { version = '-', findings = [], processes = [] } = sent;
+  return { ...sent, version, findings, processes };
+}
 
 export function formatStatus(sent: RuntimeStatus): string {
-  const status = currentStatus(sent);
+  const status = fullStatus(sent);
   const { connection, pipelines, processes, plugins } = status;
   const parts = [
     ...(processes.length === 0 ? [] : formatProcesses(processes)),
@@ -55,18 +60,18 @@ export function formatStatus(sent: RuntimeStatus): string {
 }
 
 /** The verdict, the findings and the notices. */
-export function formatHealth({ findings, notices }: CurrentStatus): readonly string[] {
+export function formatHealth({ findings, notices }: FullStatus): readonly string[] {
   const listed = findings.length === 0 ? [] : ['', 'findings:', ...findings.map(formatFinding)];
   return [formatVerdict(findings), ...listed, ...formatNotices(notices)];
 }
 
 /** Leaves out the lines that a finding has already said. */
-export function withoutFindings(lines: readonly string[], { findings }: CurrentStatus): readonly string[] {
+export function withoutFindings(lines: readonly string[], { findings }: FullStatus): readonly string[] {
   const problems = new Set(findings.map(problemText));
   return lines.filter((line) => !problems.has(line));
 }
 
-export function flowsOf({ pipelines, processes }: CurrentStatus): readonly Flow[] {
+export function flowsOf({ pipelines, processes }: FullStatus): readonly Flow[] {
   return processes.length === 0 ? pipelines.pipelines.map(alone) : inAll(processes);
 }
 
@@ -92,7 +97,7 @@ function formatNotices(notices: readonly Notice[] = []): readonly string[] {
   return lines.length === 0 ? [] : ['', 'notices (these may be meant):', ...lines];
 }
 
-function formatReplicas({ replicas, version }: CurrentStatus): string {
+function formatReplicas({ replicas, version }: FullStatus): string {
   // Only the kinds of ports that are open have a column.
   const portColumns = PORT_COLUMNS.filter(({ key }) => replicas.some((replica) => replica[key] !== null));
   const newest = toZxid(Math.max(...replicas.map(({ zxid }) => Number(zxid))));
@@ -194,7 +199,7 @@ function formatQueues(pipelines: readonly CombinedFlow[], noun: Queue['noun']): 
 function formatWork(pipelines: readonly CombinedFlow[]): readonly string[] {
   const counts = ['waiting', 'delayed', 'running', 'failed'] as const;
   const rows = pipelines
-    .filter(({ slots, work }) => (slots > 0 || work.waiting > 0) && work !== UNKNOWN_WORK)
+    .filter(({ slots, work }) => slots > 0 || work.waiting > 0)
     .map(({ name, work }) => [
       name,
       ...counts.map((count) => String(work[count])),

@@ -1,7 +1,5 @@
 /** The client of the process's API: single responses and streams. A refusal is an `ApiError` with the message of the process. */
 
-import { TO_CURRENT } from './compat.js';
-
 /** The process refused a request. `code` is stable, for example BAD_VERSION or NO_NODE. */
 export class ApiError extends Error {
   readonly code: string | null;
@@ -37,8 +35,7 @@ function bodyOf(params: Params): string {
 /** @throws ApiError; TypeError if the process cannot be reached */
 export async function ask<Answer>(name: string, params: Params = {}, signal?: AbortSignal): Promise<Answer> {
   const response = await post(name, params, signal);
-  const sent = await response.json();
-  return TO_CURRENT[name]?.(sent as never) ?? sent;
+  return await response.json();
 }
 
 /** The pieces of a streamed answer, one by one. Ends with the answer, or when the signal is aborted. @throws as `ask` */

@@ -4,7 +4,6 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { LettersPiece, ShownLetter } from '#runtime/app/api/requests/pipeline-requests.js';
 import { ask, stream, TypedJson, wordsOf } from './api.js';
-import { withDetail } from './compat.js';
 import { KeyLink } from './key-search.js';
 import { useSettled } from './requests.js';
 import type { ViewProps } from './route.js';
@@ -70,7 +69,7 @@ export function Letters({ pipeline, children }: { pipeline: string; children?: C
       const question = { pipeline, filter: JSON.parse(text), limit: SHOWN };
       for await (const piece of stream<LettersPiece>('letters.list', question, ending.signal)) {
         if (piece.type === 'report') setMatched(piece.matched);
-        else found.push(withDetail({ ...piece.letter, detail: piece.detail }));
+        else found.push({ ...piece.letter, detail: piece.detail });
       }
       setLetters(found);
       setProblem(null);

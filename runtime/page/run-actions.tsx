@@ -4,7 +4,6 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
 import { ask, type Params, wordsOf } from './api.js';
-import { undoCountsOf } from './compat.js';
 import { Action, countText, Dialog, Problem, Repair } from './widgets.js';
 
 const CHANGES_AT_ONCE = 100;
@@ -171,7 +170,7 @@ function SkipUndoEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.E
 
 function Undos({ runs, fate, detail }: { runs: readonly Affected[]; fate: string; detail: string }): JSX.Element {
   const total = (name: 'certain' | 'possible' | 'unreadSteps'): number =>
-    runs.reduce((sum, run) => sum + undoCountsOf(run)[name], 0);
+    runs.reduce((sum, run) => sum + (run.undoCounts?.[name] ?? 0), 0);
   const certain = total('certain');
   const possible = total('possible');
   const unread = total('unreadSteps');
@@ -200,7 +199,7 @@ function Undos({ runs, fate, detail }: { runs: readonly Affected[]; fate: string
 }
 
 function UndoList({ runs, total }: { readonly runs: readonly Affected[]; readonly total: number }): JSX.Element {
-  const timesIn = (run: Affected, name: string) => undoCountsOf(run).byName[run.undos.indexOf(name)] ?? 0;
+  const timesIn = (run: Affected, name: string) => run.undoCounts?.byName[run.undos.indexOf(name)] ?? 0;
   const rows = tally(runs.flatMap(({ undos }) => undos))
     .slice(0, NAMES_MAX)
     .map(([name, inRuns]) => ({ name, inRuns, times: runs.reduce((sum, run) => sum + timesIn(run, name), 0) }));

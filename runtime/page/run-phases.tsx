@@ -5,7 +5,6 @@ import { useState } from 'preact/hooks';
 import type { RunPhase } from '#runtime/app/api/requests/listed-runs.js';
 import type { RunsOverview } from '#runtime/app/api/requests/run-search.js';
 import type { Params } from './api.js';
-import { Uncounted, uncountedIn } from './compat-runs.js';
 import { type Asked, useAnswer } from './requests.js';
 import { linkTo } from './route.js';
 import { Badge, type Tone } from './widgets.js';
@@ -56,7 +55,7 @@ interface TilesProps {
 
 export function PhaseTiles({ overview, filter }: TilesProps): JSX.Element {
   const { pipeline, byPhase, notStarted } = overview;
-  const total = PHASE_NAMES.reduce((sum, phase) => sum + byPhase[phase], notStarted + uncountedIn(overview));
+  const total = PHASE_NAMES.reduce((sum, phase) => sum + byPhase[phase], notStarted);
   const tile = (phase: string | undefined, count: number, [label, tone, meaning]: readonly string[]) => (
     <li key={label}>
       <a
@@ -70,13 +69,10 @@ export function PhaseTiles({ overview, filter }: TilesProps): JSX.Element {
     </li>
   );
   return (
-    <>
-      <ul class="tiles list phases" aria-label="Runs by phase">
-        {tile(undefined, total, ['All', ''])}
-        {PHASE_NAMES.map((phase) => tile(phase, byPhase[phase], PHASES[phase]))}
-        {notStarted > 0 && tile(NOT_STARTED, notStarted, ['Not started', 'quiet', 'Has events, but no run yet'])}
-      </ul>
-      <Uncounted overview={overview} />
-    </>
+    <ul class="tiles list phases" aria-label="Runs by phase">
+      {tile(undefined, total, ['All', ''])}
+      {PHASE_NAMES.map((phase) => tile(phase, byPhase[phase], PHASES[phase]))}
+      {notStarted > 0 && tile(NOT_STARTED, notStarted, ['Not started', 'quiet', 'Has events, but no run yet'])}
+    </ul>
   );
 }

@@ -3,7 +3,6 @@
 import type { JSX } from 'preact';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { RunsOverview } from '#runtime/app/api/requests/run-search.js';
-import { Uncounted } from './compat-runs.js';
 import { verdictOf } from './health.js';
 import { type PipelineRow, PipelineTable } from './pipeline-table.js';
 import { linkTo } from './route.js';
@@ -52,17 +51,12 @@ export function RunsTable({ overviews, pipelines }: TableProps): JSX.Element {
     ),
   );
   return (
-    <>
-      <PipelineTable
-        caption="Workflows and jobs"
-        subject="Workflow or job"
-        heads={PHASE_NAMES.map((phase) => PHASES[phase][0])}
-        rows={rows}
-      />
-      {overviews?.map((overview) => (
-        <Uncounted key={overview.pipeline} overview={overview} />
-      ))}
-    </>
+    <PipelineTable
+      caption="Workflows and jobs"
+      subject="Workflow or job"
+      heads={PHASE_NAMES.map((phase) => PHASES[phase][0])}
+      rows={rows}
+    />
   );
 }
 

@@ -7,8 +7,6 @@ import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
 import type { RunCounts } from '#runtime/app/api/requests/run-requests.js';
 import type { Groups } from '#runtime/app/api/requests/run-search.js';
 import { ask } from './api.js';
-import { searchesCauses } from './compat.js';
-import { Unlabeled, useStartable } from './compat-runs.js';
 import { Findings } from './health.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
@@ -18,6 +16,7 @@ import { ChangeMany, RunActions } from './run-actions.js';
 import { NOT_STARTED, PhaseBadge, PhaseTiles, stepText, useOverviews } from './run-phases.js';
 import { StartRun } from './run-start.js';
 import { NextStarts } from './schedules.js';
+import { Unlabeled } from './unlabeled-runs.js';
 import { Action, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
 
 const PAGE = 50;
@@ -40,7 +39,7 @@ type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error' | 'order'
 
 export function RunsView({ params, dashboard, refresh }: ViewProps): JSX.Element {
   const { answer: withRuns, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
-  const startable = useStartable(REPEAT);
+  const startable = useAnswer<readonly string[]>('runs.startable', {}, REPEAT).answer ?? [];
   if (withRuns === null) return problem === null ? <Loading /> : <Problem text={problem} />;
   const names = [...withRuns, ...startable];
   // `status` is in bookmarks.
@@ -111,7 +110,7 @@ function Runs({ names, filter, card }: RunsProps): JSX.Element {
   const overviews = useOverviews({ pipeline, prefix });
   const [overview] = overviews.answer ?? [];
   const unlabeled = useAnswer<RunCounts>('runs.count', { pipeline }, REPEAT).answer?.unlabeled ?? 0;
-  const wanted = { ...paramsOf(filter), ...(error !== '' && searchesCauses(card) && { inCauses: true }) };
+  const wanted = { ...paramsOf(filter), ...(error !== '' && { inCauses: true }) };
   const isNarrowed = Boolean(step || error || since || until);
   const isByKey = order !== '' || (unlabeled > 0 && !phase && !isNarrowed);
   const reverse = order === 'reverse' || undefined;

@@ -45,12 +45,13 @@ function tailOf(folder: string) {
   return { pipeline: { name: 'lines', topic: 'lines', generator }, append: () => appendFileSync(path, 'line\n') };
 }
 
-async function countOf(shop: ShopProcess, count: 'generated' | 'handled'): Promise<number> {
-  return (await shop.status()).pipelines.pipelines.reduce((sum, pipeline) => sum + pipeline[count], 0);
+async function countGenerated(shop: ShopProcess): Promise<number> {
+  const flows = (await shop.status()).pipelines.pipelines.filter(({ name }) => name === 'lines' || name === 'ticks');
+  return flows.reduce((sum, { generated }) => sum + generated, 0);
 }
 
 const untilGenerated = (shop: ShopProcess, lines: number) =>
-  eventually(async () => assert.is(await countOf(shop, 'generated'), lines) ?? true, PATIENCE);
+  eventually(async () => assert.is(await countGenerated(shop), lines) ?? true, PATIENCE);
 
 function onDirectory() {
   const { path: cwd, remove } = makeTemporaryDirectory('data-format');
@@ -128,7 +129,7 @@ t('an old web process keeps each way to start from its data directory, also whil
   await assert.rejects(started('new', options), naming);
   writeFileSync(join(options.cwd, '.threadkeeperrc.json'), JSON.stringify({ ...options.config, propagator: 'log' }));
   const { exitCode, stderr } = await runThreadkeeper(['start'], { cwd: options.cwd });
-  assert.match(`${exitCode} ${stderr}`, new RegExp(`^1 .*${naming.source}`, 's'));
+  assert.match(`${exitCode} ${stderr}`, new RegExp(`^2 .*${naming.source}`, 's'));
 
   await web.stop();
   await (await started('new', options)).stop();
@@ -165,8 +166,8 @@ t('a frozen worker that wakes up gets its partitions and elections back, and com
   const isBack = async () => (await upgraded.status()).findings?.some(({ code }) => code === 'old-release');
   await eventually(isBack, PATIENCE);
   // The generators stay here.
-  const generated = await countOf(upgraded, 'generated');
-  await eventually(async () => (await countOf(upgraded, 'generated')) > generated + 2, PATIENCE);
+  const generated = await countGenerated(upgraded);
+  await eventually(async () => (await countGenerated(upgraded)) > generated + 2, PATIENCE);
   await upgraded.stop();
 
   const offsets = async () => {
@@ -177,7 +178,7 @@ t('a frozen worker that wakes up gets its partitions and elections back, and com
     offsets: (await offsets()).map(({ offset }) => offset),
     pipelines: await treeOf(client, '/app/threadkeeper/pipelines'),
   });
-  const [before, generatedBefore] = [await progress(), await countOf(old, 'generated')];
+  const [before, generatedBefore] = [await progress(), await countGenerated(old)];
   append();
   await sales.send(old);
   await eventually(async () => (await offsets()).every(({ member }) => member.includes(`-${old.pid}-`)), PATIENCE);
@@ -186,7 +187,7 @@ t('a frozen worker that wakes up gets its partitions and elections back, and com
   for (const name of elections)
     await eventually(async () => (await childrenOf(`generators/${name}`)).length === 2, PATIENCE);
   await assert.rejects(started('new', optionsOf('next')), /still runs: process old /);
-  assert.is(await countOf(old, 'generated'), generatedBefore);
+  assert.is(await countGenerated(old), generatedBefore);
   await old.stop();
   assert.equal(await progress(), before);
   await sales.check(await started('new', optionsOf('next')));

@@ -183,7 +183,7 @@ t('a process that does not respond is named, and an erase waits until it has gon
   assert.match((await erasing).left[0]?.detail ?? '', /^process mute has left during the erase/);
 });
 
-t('an erase and a waiting task name a process of an older release', async () => {
+t('an erase and a waiting task name a process that does not respond', async () => {
   await a.pause('chat', { only: 'tasks' });
   await eventually(async () => (await b.statusOf('chat')).tasks?.isPaused);
   await a.request('chat', { type: 'ask', partitionkey: 'ada' });
@@ -193,7 +193,7 @@ t('an erase and a waiting task name a process of an older release', async () => 
   await mute.close();
   await a.resume('chat');
   assert.match(String(task?.doubt), /process mute/);
-  assert.match(`${error.code} ${error.message}`, /^ERASE_UNFINISHED .*process mute runs an older/);
+  assert.match(`${error.code} ${error.message}`, /^ERASE_UNFINISHED .*process mute does not respond/);
 });
 
 t('each page shows and releases the parked events of both', async () => {

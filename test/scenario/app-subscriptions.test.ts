@@ -167,7 +167,8 @@ t("a guest's subscriptions to its new topic wait for the takeover, and mistakes 
   for (const typo of [app.events('odrers'), app.consume('odrers', { group: 'typo' }, () => {})])
     await assert.rejects(firstValueFrom<unknown>(typo), /topic odrers/);
   await assert.rejects(firstValueFrom(app.consume('mail', { group: 'mail' }, () => {})), /away from pipeline mail/);
-  for (const name of ['consumer books', 'events']) await logs(`${name} of topic orders: the older process`);
+  for (const name of ['consumer books', 'events'])
+    await logs(`${name} of topic orders: the process that owns the data lacks`);
   await owner.stop();
   await order(app, 'tea');
   await Promise.all(['consumed tea', 'observed tea'].map(sees));

@@ -1,6 +1,5 @@
 /** Coordination in each role, with real replicas and sockets: who may do what, and what a stop and a takeover do. */
 
-import { createServer } from 'node:http';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -337,23 +336,6 @@ t('get and watch hide the secrets that an earlier release has stored, as the pag
   const remote = closed(await connectRuntime(url, { log }));
   for (const text of [await remote.get(path), (await firstValueFrom(remote.watch(path))).data])
     assert.equal([`${text}`.includes('password'), `${text}`.includes('hunter2')], [true, false]);
-});
-
-t('while the worker is a version without coordination, calls and observables wait for the next one', async () => {
-  const port = await findFreePortRun(1);
-  const refused = new Set<string | undefined>();
-  const older = createServer(({ url }, response) => {
-    refused.add(url);
-    response.setHeader('connection', 'close');
-    response.writeHead(404).end(JSON.stringify({ error: 'unknown request', code: 'UNKNOWN_REQUEST' }));
-  }).listen(port, '127.0.0.1');
-  const remote = app({ remote: { url: `http://127.0.0.1:${port}`, password } });
-  const calls = Promise.all([remote.get(sale), firstValueFrom(remote.watch(sale)), remote.lock('/lock', () => 'held')]);
-  await eventually(() => ['getZnode', 'watchZnode', 'sessions'].every((name) => refused.has(`/api/runtime.${name}`)));
-  await new Promise((resolve) => older.close(resolve));
-  await started({ ...BASE, inMemory: true, ui: { port, password } });
-  assert.equal(await calls, [{ percent: 0 }, { percent: 0 }, 'held']);
-  await remote.stop();
 });
 
 t('status shows an invalid value that only a guest reads, also after a takeover, until it is corrected', async () => {

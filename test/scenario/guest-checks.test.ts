@@ -173,12 +173,6 @@ t('a guest does not try a new port while another guest does, and waits for none 
   await joining;
 });
 
-t('a guest joins an owner of an earlier version, which sends neither its ports nor large znodes', async () => {
-  const config = { ...withSchema(LARGE), ...configOf({ clientPort: await findFreePortRun(1) }) };
-  await startBehindProxy(config, (path) => path.replace('/join.', '/unknown.'));
-  await assertJoins(config);
-});
-
 t('a guest with the new propagator is refused only while the last copy of a move has not finished', async () => {
   const owner = await startHere();
   const brokers = `127.0.0.1:${(await takePort()).port}`;

@@ -116,7 +116,6 @@ t('if a worker dies during a call, another one takes a repeatable call, and any 
     ...ownFacts('dying', new Sealer().publicKey),
     startedAt: '2000',
     pipelines: ['video'],
-    hasInbox: true,
   };
   await dying.create(`${CALLS}/dying`, null, { mode: 'container' });
   await dying.create(`/app${PROCESSES_PATH}/dying`, JSON.stringify(facts), { mode: 'ephemeral' });

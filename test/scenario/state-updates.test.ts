@@ -1,6 +1,5 @@
 /** `states$`: whatever happens to the keys, and whenever it happens, a subscriber's table ends equal to the store. */
 
-import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { finalize, lastValueFrom, type Observable } from 'rxjs';
@@ -206,23 +205,6 @@ t('a reload that changes how states are shown updates the table', async () => {
   await runtime.pipelines.reload({ wanted: { ...config, pipelines: changed } });
   for (const table of tables) await table.untilEqualTo(runtime, 'after');
   assert.is(tables[0]?.rows.get('east/1'), 2);
-});
-
-t('while the worker is a release without states$, it waits for the next one, and says so', async () => {
-  const [port = 0] = await findFreePorts(1);
-  const older = createServer(({ url }, response) => {
-    response.setHeader('connection', 'close');
-    if (url === '/api/runtime.hello') response.end('{}');
-    else response.writeHead(404).end(JSON.stringify({ error: 'unknown request', code: 'UNKNOWN_REQUEST' }));
-  }).listen(port, '127.0.0.1');
-  const { close } = kept({ close: () => new Promise((resolve) => older.close(resolve)) });
-  const lines: string[] = [];
-  const log = (_: string, line: string): void => void lines.push(line);
-  const tables = tablesAt(kept(await connectRuntime(`http://127.0.0.1:${port}`, { ...PATIENT, log })));
-  await eventually(() => lines.some((line) => /states of pipeline devices: the older process .* waiting/.test(line)));
-  await close();
-  const runtime = kept(await start({ config: configOf('upgrade', { ui: { port } }), log }));
-  for (const table of tables) await table.untilEqualTo(runtime, 'upgraded');
 });
 
 function countFeeds({ pipelines: { keys } }: Runtime): { open: number } {

@@ -15,7 +15,6 @@ export function noSuchPipeline(pipeline: string, hint: string): RangeError {
 const ABSENCES = {
   none: 'none of its workers runs: start one, and call again',
   stopping: 'its workers are stopping: call again once a new one runs',
-  older: 'its workers have an older release of Threadkeeper: upgrade one of them',
 };
 
 /** The app has the pipeline, but no process can take the call. The field `workers` says why. */

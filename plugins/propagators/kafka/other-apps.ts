@@ -8,7 +8,6 @@
 
 import { randomUUID } from 'node:crypto';
 import type { BrokerGroups } from 'threadkeeper/plugin';
-import { processInOldId } from '../../compat/propagators/old-client-ids.ts';
 import type { KafkaCluster } from './cluster.ts';
 
 const ID_PATH = '/threadkeeper/ensemble-id';
@@ -38,7 +37,7 @@ export function clientIdOf(process: string | undefined, ensemble: string): strin
 
 /** Both are undefined for another program. */
 export function parseClientId(clientId: string): Record<'process' | 'ensemble', string | undefined> {
-  const [, process = processInOldId(clientId), ensemble] = /^threadkeeper-([^@]+)@(.+)$/.exec(clientId) ?? [];
+  const [, process, ensemble] = /^threadkeeper-([^@]+)@(.+)$/.exec(clientId) ?? [];
   return { process, ensemble };
 }
 

@@ -2,7 +2,6 @@
 
 import type { AdvanceReport, DueCount } from '../../../core/events/reprocess/advance.ts';
 import { countText } from '../../../core/kit/findings/finding.ts';
-import { explainLackedAdvance } from '../../compat/app/older-replay.ts';
 import { type AskFlags, ask, asking } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
@@ -18,9 +17,7 @@ export async function advancePipeline(pipeline: string, flags: AdvanceFlags): Pr
   const { to: toMs, dryRun, yes, json } = flags;
   const time = new Date(toMs).toISOString();
   return await asking(flags.clientPort, async (client) => {
-    const preview = await ask(client, 'pipelines.advance', { pipeline, toMs, dryRun: true }).catch(
-      explainLackedAdvance,
-    );
+    const preview = await ask(client, 'pipelines.advance', { pipeline, toMs, dryRun: true });
     if (!json) console.log(describe(preview, time));
     else if (!dryRun && !yes) console.error(describe(preview, time));
     const isWanted = !dryRun && (yes || (await confirm('Close this?')));

@@ -3,7 +3,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { BackfillReport } from '../../../core/events/backfill/report.ts';
 import { countText } from '../../../core/kit/findings/finding.ts';
-import { explainLackedBackfill } from '../../compat/app/older-replay.ts';
 import { AdminClient, type RequestParameters } from '../../kit/admin/admin-client.ts';
 import { type AskFlags, ask, asking } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
@@ -26,7 +25,7 @@ export async function backfillTables(table: string, flags: BackfillFlags): Promi
   const { from: fromMs, skipFailed, dryRun, yes, json } = flags;
   const request = { pipeline: table, from: fromMs === undefined ? undefined : { timeMs: fromMs }, skipFailed };
   return await asking(flags.clientPort, async (client) => {
-    const preview = await ask(client, 'pipelines.backfill', { ...request, dryRun: true }).catch(explainLackedBackfill);
+    const preview = await ask(client, 'pipelines.backfill', { ...request, dryRun: true });
     if (!json) console.log(describe(preview, fromMs));
     else if (!dryRun && !yes) console.error(describe(preview, fromMs));
     const isWanted = !dryRun && (yes || (await confirm('Compute this again, and replace it?')));

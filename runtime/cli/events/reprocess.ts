@@ -2,7 +2,6 @@
 
 import type { ReprocessOptions, ReprocessReport } from '../../../core/events/reprocess/report.ts';
 import { countText } from '../../../core/kit/findings/finding.ts';
-import { explainLackedOption } from '../../compat/app/older-replay.ts';
 import { type AskFlags, ask, asking } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
@@ -16,7 +15,7 @@ export async function reprocessPipeline(pipeline: string, flags: ReprocessFlags)
   const { from, downstream, countLate, dryRun, yes, json } = flags;
   const request = { pipeline, from, downstream, countLate };
   return await asking(flags.clientPort, async (client) => {
-    const preview = await ask(client, 'pipelines.reprocess', { ...request, dryRun: true }).catch(explainLackedOption);
+    const preview = await ask(client, 'pipelines.reprocess', { ...request, dryRun: true });
     if (!json) console.log(describe(preview));
     else if (!dryRun && !yes) console.error(describe(preview));
     const isWanted = !dryRun && (yes || (await confirm('Delete this, and compute it again?')));

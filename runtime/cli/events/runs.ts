@@ -3,7 +3,6 @@
 import { ENDED_STATUSES } from '../../../core/events/entries/run-kind.ts';
 import type { PageRequest } from '../../../core/events/state/state-pages.ts';
 import { isCancelledWithAll, type RunPhase, type RunRow } from '../../app/api/requests/listed-runs.ts';
-import { checkLabels, hasAllLabels } from '../../compat/cli/older-process.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import { wallMs } from '../../kit/clock.ts';
@@ -14,6 +13,7 @@ import { formatTable, printable } from '../base/printing.ts';
 import { changeFlow } from './pipelines.ts';
 import { printRows } from './state.ts';
 import { explainUnchangedRuns } from './unchanged-runs.ts';
+import { checkLabels, hasAllLabels } from './unlabeled-runs.ts';
 
 const CHANGES_AT_ONCE = 100;
 

@@ -8,7 +8,6 @@ import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../core/
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { perform } from '../../app/calls/link/admin-calls.ts';
 import { boundsToSend } from '../../app/calls/operations/history-options.ts';
-import { rawIfKnown } from '../../compat/cli/older-process.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import type { InspectedRow } from '../../pipelines/base/handler/handler-runner.ts';
@@ -41,7 +40,7 @@ export async function* storedKeysOf(
   pipeline: string,
   options: StatesOptions,
 ): AsyncIterable<KeyEntry> {
-  yield* statesOf(client, pipeline, { ...options, raw: await rawIfKnown(client, pipeline) });
+  yield* statesOf(client, pipeline, { ...options, raw: true });
 }
 
 /** A key's entries come before its own line, because its timers may fire as soon as that is imported. Its tasks come last. */

@@ -56,7 +56,6 @@ function textOf(piece: ShownEvent): string {
   const { event } = piece;
   const place = 'offset' in piece ? `${piece.partition}:${piece.offset}` : '-';
   const time = event.time ?? ('timeMs' in piece ? new Date(piece.timeMs).toISOString() : '-');
-  // A process of an earlier release sends no record.
   const record = 'record' in piece ? piece.record : undefined;
   const key = record?.key ?? event.partitionkey ?? '-';
   const headers = (record?.headers ?? [])

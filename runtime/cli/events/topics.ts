@@ -1,7 +1,6 @@
 /** `threadkeeper events topics`, `grow`, `groups`, `offsets`, `seek` and `lag`: topics, their consumer groups, and the groups' positions. */
 
 import type { TopicReport } from '../../app/api/requests/event-requests.ts';
-import { countByOffsets } from '../../compat/cli/older-process.ts';
 import type { GroupSummary, StartPosition } from '../../events/topics.ts';
 import { type AskFlags, ask, asking, printAnswer } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
@@ -25,9 +24,9 @@ function formatTopic({ topic, log, flow, count, movedTo }: TopicReport): readonl
   if (log === null)
     return [topic, movedTo === undefined ? 'not in the log' : `moved to ${movedTo}`, '-', '-', '-', here];
   const { partitions } = log;
-  const { isExact, events } = count ?? countByOffsets(log);
+  const events = count === null ? '-' : `${count.isExact ? '' : '~'}${count.events}`;
   const owners = partitions.map(({ owner }) => owner ?? '-').join(',');
-  return [topic, 'log', String(partitions.length), `${isExact ? '' : '~'}${events}`, owners, here];
+  return [topic, 'log', String(partitions.length), events, owners, here];
 }
 
 export async function growTopic(topic: string, flags: AskFlags & { readonly partitions: number }): Promise<number> {

@@ -5,9 +5,6 @@ import { propertiesOf } from '../../../core/kit/properties.ts';
 import { OperatorRuns } from '../../app/api/requests/listed-runs.ts';
 import type { Runtime } from '../../app/assembly/runtime.ts';
 
-/** The page of 0.1.0 adds this member of an overview to its total. */
-export const FOR_OLDER_PAGES = { uncounted: 0 };
-
 export function countUnlabeled(host: Runtime, pipeline: string): Promise<number> {
   return host.pipelines.keysOf(pipeline).query(({ counts, labels }) => {
     const all = Object.values(counts.partitions).reduce((sum, { keys }) => sum + keys, 0);

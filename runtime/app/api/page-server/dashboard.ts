@@ -3,7 +3,6 @@
 import { optional, text } from '../../../../core/kit/fields.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { Notice } from '../../../../core/kit/findings/notice.ts';
-import { currentFlow } from '../../../compat/app/status.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -55,7 +54,7 @@ async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboa
     asking,
     ownCards(host, sampler, asking).then((cards) => Promise.all(cards.map((card) => withLetters(host, card)))),
     // The status says if the ensemble is unreachable.
-    host.allProcesses?.gather('cards', null).then((all) => all.flat().map(currentFlow)),
+    host.allProcesses?.gather('cards', null).then((all) => all.flat()),
   ]);
   const { findings = [], notices = [], processes = [] } = status;
   const cards = own.map((card) => {

@@ -15,7 +15,6 @@ import { derived, flag, number, oneOf, optional, text } from '../../../../core/k
 import { causeOf } from '../../../../plugins/runs/position.ts';
 import { PHASES, type RunPhase } from '../../../../plugins/runs/run-state.ts';
 import { endsBackoffs, type RunFilter } from '../../../../plugins/runs/selected.ts';
-import { FOR_OLDER_PAGES } from '../../../compat/app/unlabeled-runs.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
@@ -162,7 +161,6 @@ async function overviewOf(runs: OperatorRuns, prefix: string, signal: AbortSigna
     steps: groupsOf(all.flatMap(({ steps }) => steps)),
     causes: groupsOf(held.map(({ key, error }) => causeOf(error ?? '', key))),
     read: all.length,
-    ...FOR_OLDER_PAGES,
   };
 }
 

@@ -6,12 +6,9 @@
 import { decodeData, encodeValue, pathOf, type ZnodeDefinition } from '../../../../core/hooks/znode-definition.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';
-import { isOfOlderOwner, orOlderRoute } from '../../../compat/app/lacked-routes.ts';
-import { afterOlderOwner, OLDER_OWNER } from '../../../compat/app/older-owner.ts';
-import { pauseIn } from '../../../events/shared/safe-subscribers.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { describeInvalid, stringOf, ZnodeValues } from '../../../events/shared/znode-values.ts';
-import { Observable } from '../../../kit/rxjs.ts';
+import { map, Observable } from '../../../kit/rxjs.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import type { SentZnode } from '../operations/znode-host.ts';
 
@@ -105,33 +102,15 @@ export class AppZnodes {
   }
 
   async #write(znode: string | ZnodeDefinition, write: ParamsOf<'setZnode'>, onStored: () => void): Promise<boolean> {
-    const setPlain = () => this.#perform('setZnode', write, onStored);
-    if (typeof znode === 'string') return await setPlain();
-    return await orOlderRoute(this.#calls.perform('setTypedZnode', write, onStored), setPlain);
+    return await this.#calls.perform(typeof znode === 'string' ? 'setZnode' : 'setTypedZnode', write, onStored);
   }
 
   async #read(path: string): Promise<ServedState> {
-    return stateOf(path, await this.#perform('getZnode', { path }));
+    return stateOf(path, await this.#calls.perform('getZnode', { path }));
   }
 
-  readonly #perform: ZnodeCalls['perform'] = (...args) =>
-    afterOlderOwner(() => this.#calls.perform(...args), this.#calls.seams);
-
   #served(path: string): Observable<ServedState> {
-    const { observe, seams } = this.#calls;
-    return new Observable((subscriber) => {
-      let hasWarned = false;
-      const error = (cause: unknown): void => {
-        if (!isOfOlderOwner(cause)) return subscriber.error(cause);
-        if (!hasWarned) seams.log.warn(`the watch of ${path} waits: ${OLDER_OWNER}`);
-        hasWarned = true;
-        pauseIn(subscriber, seams.clock, follow);
-      };
-      const next = (sent: SentZnode): void => subscriber.next(stateOf(path, sent));
-      const observer = { next, error, complete: () => subscriber.complete() };
-      const follow = (): void => subscriber.add(observe('watchZnode', { path }).subscribe(observer));
-      follow();
-    });
+    return this.#calls.observe('watchZnode', { path }).pipe(map((sent) => stateOf(path, sent)));
   }
 }
 

@@ -1,7 +1,6 @@
 /** The recipes of a process that reaches its runtime through an `HttpLink`: an owner, a guest or a remote client. */
 
 import { ObservableClient } from '../../../client/observable-client.ts';
-import { afterOlderOwner } from '../../../compat/app/older-owner.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { HttpLink } from '../link/http-link.ts';
 import { CARRIED_SERVER, carriedTransport, type SessionSettings } from './carrier.ts';
@@ -17,8 +16,8 @@ export function linkRecipes(link: HttpLink, seams: Seams): SessionRecipes {
   return new SessionRecipes({
     async connect(options, signal) {
       const repeat = (): string => '{}';
-      const ask = () => link.call<SessionSettings>('runtime.sessions', '{}', { signal, repeat });
-      const { chroot, frameBytesMax, sessionTimeoutMs } = await afterOlderOwner(ask, seams, signal);
+      const settings = await link.call<SessionSettings>('runtime.sessions', '{}', { signal, repeat });
+      const { chroot, frameBytesMax, sessionTimeoutMs } = settings;
       const carried = { openTransport, followsConfig: false };
       return new ObservableClient(CARRIED_SERVER + chroot, { frameBytesMax, sessionTimeoutMs, ...options, ...carried });
     },

@@ -20,7 +20,6 @@ import { unknownPipelineIn } from '../../../../core/events/results/unknown-pipel
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
-import { orOlderRoute, whyStreamWaits } from '../../../compat/app/lacked-routes.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
@@ -47,6 +46,7 @@ import type { PortCall, PortClient, PortResponse } from './port-client.ts';
 import { BATCH_ROUTES, isBatchRoute, RequestBatches } from './request-batches.ts';
 
 const BACKOFF = { delayMs: 50, maxDelayMs: 1000 };
+const LACKS_TOPIC = 'the process that owns the data lacks this topic; waiting for the takeover';
 const SILENCE_MS = 4 * HEARTBEAT_MS;
 /** Shorter than the server's 5 s idle timeout, so that no call races with it. */
 const IDLE_MS = 3000;
@@ -281,10 +281,10 @@ export class HttpLink {
         } catch (error) {
           if (signal.aborted) return;
           const isAway = error instanceof RuntimeConnectionError && error.code !== 'REFUSED';
-          const wait = hasBegun || isAway ? null : await whyStreamWaits(name, error, following.isEarly);
+          const isEarly = !hasBegun && !isAway && (await following.isEarly?.()) === true;
           if (signal.aborted) return;
-          if (!hasBegun && !isAway && wait === null) throw error;
-          const cause = wait ?? `${messageOf(error)}; reconnecting`;
+          if (!hasBegun && !isAway && !isEarly) throw error;
+          const cause = isEarly ? LACKS_TOPIC : `${messageOf(error)}; reconnecting`;
           // A guest logs the change of owner once, not for each stream.
           const isHandover = this.isJoined && isAway;
           if (cause !== warned && !isHandover) this.#options.warn(`${following.subject}: ${cause}`);
@@ -401,10 +401,7 @@ export class HttpLink {
     }
     const batches = this.#batchesOf(call.name);
     if (batches === undefined) return await this.#attemptAlone(call, agent, signal);
-    return await orOlderRoute(this.#responseTo(call, batches.send(call.body, signal)), () => {
-      call.isSent = false;
-      return this.#attemptAlone(call, agent, signal);
-    });
+    return await this.#responseTo(call, batches.send(call.body, signal));
   }
 
   async #attemptAlone(call: LinkCall, agent: http.Agent, signal: AbortSignal): Promise<unknown> {

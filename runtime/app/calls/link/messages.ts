@@ -15,7 +15,7 @@ export const HEARTBEAT_MS = 5000;
 
 /** The response to a call, or the only piece of a stream, before the pipelines run. Nothing was done, so the client tries again. */
 export const STARTING = { isStarting: true } as const;
-/** The response to a call that a stopping process leaves to the next one. It includes `STARTING`, which older clients know. */
+/** The response to a call that a stopping process leaves to the next one. It includes `STARTING`, because both mean to try again. */
 export const STOPPING = { ...STARTING, isStopping: true } as const;
 /** The response to a call that needs a pipeline, from an owner that has none. */
 export const NO_WORKER = { ...STARTING, hasNoWorker: true } as const;
@@ -29,7 +29,7 @@ export const CALLER_HEADER = 'threadkeeper-caller';
 export const MOUNTED_PAGE = 'page';
 /**
  * A response with this header has begun early: the change is stored, and the body follows once the backup has it. A request allows
- * that with the same header, which older processes ignore.
+ * that with the same header.
  */
 export const STORED_HEADER = 'threadkeeper-stored';
 export const THIS_PROCESS = `${process.pid}-${performance.timeOrigin}`;
@@ -44,12 +44,12 @@ export interface Failure {
 
 export type Outcome<Value = unknown> = { readonly value: Value } | { readonly failure: Failure };
 
-/** Where a subscription is after a piece: see kit/shared-feeds.ts. Older processes don't say. */
+/** Where a subscription is after a piece: see kit/shared-feeds.ts. */
 export interface Positioned {
   readonly position?: string | undefined;
 }
 
-/** The position travels beside its piece, because an older client compares whole pieces to find a repeated state. */
+/** The position travels beside its piece, because a client compares whole pieces to find a repeated state. */
 export type StreamPiece<Piece> = ({ readonly piece?: Piece } & Positioned) | { readonly failure: Failure };
 
 /** Puts the position back into its piece. */

@@ -39,7 +39,6 @@ import type { StateUpdate, StateUpdatesOptions } from '../../../../core/events/s
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { type HistoryRef, type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
-import { explainLackedAdvance, explainLackedBackfill, explainLackedOption } from '../../../compat/app/older-replay.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { filter, takeWhile } from '../../../kit/rxjs.ts';
@@ -669,7 +668,7 @@ export abstract class Operations {
         `expected the options from, downstream, countLate and dryRun, found ${JSON.stringify(options)}`,
       );
     const wanted = { ...(downstream !== false && { downstream }), ...(countLate !== false && { countLate }) };
-    return await this.perform('reprocess', { pipeline, from, dryRun, ...wanted }).catch(explainLackedOption);
+    return await this.perform('reprocess', { pipeline, from, dryRun, ...wanted });
   }
 
   /**
@@ -696,7 +695,7 @@ export abstract class Operations {
       throw new TypeError(`expected the options from, skipFailed, signal and dryRun, found ${JSON.stringify(options)}`);
     signal?.throwIfAborted();
     const params = { pipeline: pipelineName(kept), from: copyData(from, 'shared'), skipFailed, dryRun };
-    return await this.perform('backfill', params, signal).catch(explainLackedBackfill);
+    return await this.perform('backfill', params, signal);
   }
 
   /**
@@ -715,6 +714,6 @@ export abstract class Operations {
    * await meters.close();
    */
   async advanceTime(pipeline: string, time: Date | string | number): Promise<void> {
-    await this.perform('advanceTime', { pipeline, toMs: advanceMsOf(time) }).catch(explainLackedAdvance);
+    await this.perform('advanceTime', { pipeline, toMs: advanceMsOf(time) });
   }
 }

@@ -17,7 +17,6 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
-import { takesRelayedCalls } from '../../../compat/app/older-peers.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -128,7 +127,7 @@ export class LiveWorkers implements Workers {
       if (worker === undefined) {
         if (doubt !== null) throw doubt;
         if (workers.length === 0 && !isInCatalog) return yield* here();
-        throw noWorkerResponds(pipeline, absenceOf(workers));
+        throw noWorkerResponds(pipeline, workers.length === 0 ? 'none' : 'stopping');
       }
       const end = yield* this.#askOne(worker, call);
       if (end === 'done') return;
@@ -155,9 +154,7 @@ export class LiveWorkers implements Workers {
   }
 
   #choose(workers: readonly Worker[], { route, params: { pipeline, key } }: RelayedCall): Worker | undefined {
-    const able = workers.filter(
-      ({ process }) => takesRelayedCalls(process) && !this.#spared.has(spareKey(process, route)),
-    );
+    const able = workers.filter(({ process }) => !this.#spared.has(spareKey(process, route)));
     const owners = this.#owners.get(String(pipeline));
     const owner = typeof key === 'string' ? owners?.[partitionOfKey(key, owners.length)] : undefined;
     return able.find(({ process }) => process.id === owner) ?? able[0];
@@ -239,11 +236,6 @@ export class LiveWorkers implements Workers {
 /** A worker that stops refuses waits and changes, and still responds to other reads. */
 function spareKey({ id }: ProcessFacts, route: string): string {
   return `${id} ${route}`;
-}
-
-function absenceOf(workers: readonly Worker[]) {
-  if (workers.length === 0) return 'none';
-  return workers.some(({ process }) => takesRelayedCalls(process)) ? 'stopping' : 'older';
 }
 
 /** These two have the codes of `RuntimeConnectionError`. That class would mean that this process's own runtime has gone. */

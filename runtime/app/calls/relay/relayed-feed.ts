@@ -4,7 +4,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
-import { lacksRoute } from '../../../compat/app/lacked-routes.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
@@ -77,5 +76,5 @@ async function follow<Input, Item>(
 
 function mayPass(error: unknown): boolean {
   const { code, workers } = propertiesOf(error);
-  return workers !== undefined || code === 'UNREACHABLE' || code === 'CONNECTION_LOST' || lacksRoute(error);
+  return workers !== undefined || code === 'UNREACHABLE' || code === 'CONNECTION_LOST';
 }

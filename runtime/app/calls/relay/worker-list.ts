@@ -3,7 +3,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type CatalogEntry, hasName } from '../../../../core/events/plan/catalog.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { takesRelayedCalls } from '../../../compat/app/older-peers.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { hasEnded, type ProcessFacts } from '../../services/health/process-facts.ts';
 
@@ -67,7 +66,7 @@ export class WorkerList {
     const chosen: ProcessFacts[] = [];
     for (const process of (await this.#listed('current')).processes) {
       const added = (process.pipelines ?? []).filter((name) => isWanted(name) && !covered.has(name));
-      if (!takesRelayedCalls(process) || added.length === 0) continue;
+      if (added.length === 0) continue;
       chosen.push(process);
       for (const name of added) covered.add(name);
     }

@@ -8,7 +8,6 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { withRecordJson } from '../../../../core/events/envelope/record-json.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { currentDeliveries, type SentDeliveries } from '../../../compat/app/older-owner.ts';
 import type { ConsumerOptions, DeliverySource, HoldUp } from '../../../events/topics.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { type HttpLink, RuntimeConnectionError } from '../link/http-link.ts';
@@ -38,7 +37,6 @@ class Membership {
   released: readonly number[] = [];
   /** Until the process has confirmed that it hands partitions over, it may give them to another member at any time. */
   awaitsHandovers = true;
-  lackedRoutes: readonly string[] = [];
   /** The latest report, until it is sent. */
   holdUp: (HoldUp & { readonly delivery: number }) | null = null;
 
@@ -76,13 +74,13 @@ export class RemoteMember implements DeliverySource {
     const joining = new Promise<void>((resolve) => {
       onJoined = resolve;
     });
-    const following = link.follow<SentDeliveries>('runtime.consume', {
+    const following = link.follow<DeliveriesPiece>('runtime.consume', {
       subject: `consumer ${group} of topic ${topic}`,
       params: () => ({ topic, group, from, prefetchBytes, unackedMax }),
       signal: this.#stream.signal,
       isEarly,
       onPiece: (piece) => {
-        this.#take(...currentDeliveries(piece));
+        this.#take(piece);
         onJoined();
       },
       onBreak: () => this.#drop(),
@@ -182,15 +180,14 @@ export class RemoteMember implements DeliverySource {
     await this.#leave(membership);
   }
 
-  #take(piece: DeliveriesPiece, lackedRoutes: readonly string[]): void {
+  #take(piece: DeliveriesPiece): void {
     const { member, deliveries, records, leaving, lost, handsOver, sessionTimeoutMs, ...status } = piece;
     if (member === this.#left) return;
     const isNew = this.#membership?.id !== member;
     if (this.#membership === null || isNew) {
       this.#membership = new Membership(member);
       this.#joins += 1;
-      this.#membership.lackedRoutes = lackedRoutes;
-      if (sessionTimeoutMs < Infinity) this.#startHeartbeats(this.#membership, sessionTimeoutMs);
+      this.#startHeartbeats(this.#membership, sessionTimeoutMs);
     }
     const membership = this.#membership;
     const hasChanged = lost.length + leaving.length + this.leaving().length > 0;
@@ -261,12 +258,12 @@ export class RemoteMember implements DeliverySource {
     return new Set(outcome === null ? numbers : valueIn(outcome));
   }
 
-  /** @returns null if the membership has ended first, or the process lacks the route */
+  /** @returns null if the membership has ended first */
   async #send(membership: Membership, route: string, params: object): Promise<Outcome<number[] | undefined> | null> {
     const body = JSON.stringify({ member: membership.id, ...params });
     // Try until it arrives. A repeated request does no harm, but after a lost acknowledgment, its deliveries would count against
     // `unackedMax` forever.
-    while (membership === this.#membership && !membership.lackedRoutes.includes(route)) {
+    while (membership === this.#membership) {
       try {
         return await this.#link.call(route, body, { signal: membership.ending.signal });
       } catch (error) {

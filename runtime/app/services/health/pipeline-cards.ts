@@ -81,7 +81,7 @@ export interface PipelineCard extends PipelineStatus {
   readonly notices?: readonly Notice[];
 }
 
-/** For the partitions of this process, without the count of dead letters. The page of an older release shows their findings. */
+/** For the partitions of this process, without the count of dead letters. */
 export async function ownCards(
   host: PipelinesHost,
   sampler: FlowSampler,

@@ -27,10 +27,8 @@ export interface ProcessFacts extends GeneratorHost {
   readonly startedAt: string;
   /** @internal The pipelines that the process runs. Absent while it starts. */
   readonly pipelines?: readonly string[];
-  /** @internal Encrypts calls to the process. Each session has its own key, and older releases have none. */
+  /** @internal Encrypts calls to the process. Each session has its own key. */
   readonly publicKey?: string;
-  /** @internal It has its own znode for calls, and takes those of processes that lack its pipelines. Older releases do neither. */
-  readonly hasInbox?: true;
   /** @internal The latest data format that the process can open. */
   readonly readableFormat?: number;
 }
@@ -132,6 +130,5 @@ export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts 
     ...(Array.isArray(found.pipelines) && { pipelines: found.pipelines.map(String) }),
     ...(typeof found.publicKey === 'string' && { publicKey: found.publicKey }),
     ...(typeof found.readableFormat === 'number' && { readableFormat: found.readableFormat }),
-    ...(found.hasInbox === true && { hasInbox: true }),
   };
 }

@@ -20,9 +20,9 @@ export interface ReplicaPorts
 
 /** The status of a runtime's replicas and pipelines, as plain data. */
 export interface RuntimeStatus {
-  /** The version of Threadkeeper in the process that responds, such as `0.1.1`. Absent up to 0.1.0. */
+  /** The version of Threadkeeper in the process that responds, such as `0.2.0`. */
   readonly version?: string;
-  /** What is wrong, the worst first. Empty if all is well, and absent if a process of an older release responds. */
+  /** What is wrong, the worst first. Empty if all is well. */
   readonly findings?: readonly Finding[];
   /** Possible mistakes that may be intended, from all processes. They don't affect the health. Absent without notices. */
   readonly notices?: readonly Notice[];

@@ -11,8 +11,6 @@ import type { RemovalCutoff } from '../../../../core/events/scheduling/removal.t
 import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { lacksCall, tooOld, UNKNOWN_CALL } from '../../../compat/app/older-peers.ts';
-import { currentProcess } from '../../../compat/app/status.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -26,13 +24,12 @@ import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
-import {
-  type ClosingRequest,
-  type DueRequest,
-  MOVING_STATE,
-  type OtherProcesses,
-  type StopRequest,
-  type WritePause,
+import type {
+  ClosingRequest,
+  DueRequest,
+  OtherProcesses,
+  StopRequest,
+  WritePause,
 } from '../../../pipelines/operations/reprocess/other-processes.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
 import type { FeederRequest } from '../../../pipelines/streams/feeders/feeder-reports.ts';
@@ -61,7 +58,6 @@ type Of<Params> = Params & { readonly pipeline: string };
 type Responses = ReturnType<typeof responsesOf>;
 type ValueOf<Name extends keyof Responses> = Awaited<ReturnType<Responses[Name]>>;
 
-/** A process of another release may call these, so add parameters and never change them. */
 function responsesOf(
   host: PipelinesHost,
   sampler: FlowSampler,
@@ -91,8 +87,7 @@ function responsesOf(
     feeders: (_: null) => host.pipelines.services.feeders().describe(),
     feederReport: (request: FeederRequest) => host.pipelines.services.feeders().report(request),
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
-    /** A release has this call if it knows `downstream`, `countLate` and `advanceTime`. */
-    knowsReplay: (_pipeline: string) => true,
+    responds: (_pipeline: string) => true,
     hasPartitions: (pipeline: string) => host.pipelines.maintenance.backfills.hasPartitions(pipeline),
     isAtRest: (pipeline: string) => host.pipelines.statuses.isAtRest(pipeline),
     closeDue: (request: ClosingRequest) => host.pipelines.maintenance.time.closeOwn(request),
@@ -159,7 +154,7 @@ export class AllProcesses implements OtherProcesses {
   /** See `Respond`. */
   async respond(name: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     const respond = this.#responses.get(name);
-    if (respond === undefined) throw new RangeError(`its release of Threadkeeper ${UNKNOWN_CALL} ${name}`);
+    if (respond === undefined) throw new RangeError(`there is no call ${name}`);
     // They come from `ask` in another process.
     return await respond(params as never, signal);
   }
@@ -199,11 +194,13 @@ export class AllProcesses implements OtherProcesses {
     return valuesIn(await this.ask('others', name, params).catch(() => []));
   }
 
-  /** Asking again does not help if a process lacks the call, so its pipelines count as described. */
   async feeders(): Promise<DescribedFeeders> {
     const replies = await this.ask('others', 'feeders', null).catch(() => []);
-    const final = replies.filter((reply) => reply.type === 'value' || lacksCall(reply));
-    return { feeders: valuesIn(replies).flat(), described: final.flatMap(({ process }) => process.pipelines ?? []) };
+    const responded = replies.filter((reply) => reply.type === 'value');
+    return {
+      feeders: valuesIn(replies).flat(),
+      described: responded.flatMap(({ process }) => process.pipelines ?? []),
+    };
   }
 
   /** See `OtherStages`. For a key, it asks only the owner of its partition, unless that is unknown. */
@@ -261,23 +258,13 @@ export class AllProcesses implements OtherProcesses {
   }
 
   async requireOfOthers(pipeline: string, feature: string): Promise<void> {
-    const replies = await this.ask('others', 'knowsReplay', pipeline);
-    const older = replies.find((reply) => reply.type !== 'value' && lacksCall(reply));
-    if (older !== undefined) throw tooOld(`process ${older.process.name}`, feature);
+    const replies = await this.ask('others', 'responds', pipeline);
     const problems = problemsIn(replies);
     if (problems !== '') throw new Error(`${feature} needs all processes that run pipeline ${pipeline}: ${problems}`);
   }
 
   async reachedByOthers(pipeline: string, reach: Reach): Promise<readonly Offsets[]> {
-    if (reach === 'settled') return await this.gather('settledOffsets', pipeline);
-    const replies = await this.ask('others', 'finishedOffsets', pipeline).catch(() => []);
-    const older = replies
-      .filter((reply) => reply.type !== 'value' && lacksCall(reply))
-      .map(({ process }) => process.id);
-    if (older.length === 0) return valuesIn(replies);
-    // A process that lacks the call can tell only what it has settled.
-    const settled = await this.ask('others', 'settledOffsets', pipeline).catch(() => []);
-    return [...valuesIn(replies), ...valuesIn(settled.filter(({ process }) => older.includes(process.id)))];
+    return await this.gather(reach === 'settled' ? 'settledOffsets' : 'finishedOffsets', pipeline);
   }
 
   closeInOthers(request: ClosingRequest): ReturnType<OtherProcesses['closeInOthers']> {
@@ -293,8 +280,6 @@ export class AllProcesses implements OtherProcesses {
       this.ask('others', 'pauseWrites', request),
       announceWritePause(request, this.#znodes, this.#closing.signal),
     ]);
-    const older = replies.find((reply) => reply.type !== 'value' && lacksCall(reply));
-    if (older !== undefined) return tooOld(`process ${older.process.name}`, MOVING_STATE).message;
     const busy = replies.filter((reply) => reply.type === 'value' && !reply.value);
     return (
       problemsIn(replies) || busy.map(({ process }) => `a write of process ${process.name} has not ended`).join('; ')
@@ -334,12 +319,9 @@ export class AllProcesses implements OtherProcesses {
     return [...own, ...present.flat().filter((entry) => !known.has(idOf(entry)))];
   }
 
-  /** See `RunOwners.awaitedAmong`, for the others. @throws RangeError if one of them cannot remove runs */
+  /** See `RunOwners.awaitedAmong`, for the others. */
   async awaitedRuns(page: RemovalPage): Promise<readonly string[]> {
-    const replies = await this.ask('others', 'awaitedRuns', page);
-    const older = replies.find((reply) => reply.type === 'failed' && lacksCall(reply));
-    if (older === undefined) return valuesIn(replies).flat();
-    throw tooOld(`process ${older.process.name}`, 'remove');
+    return valuesIn(await this.ask('others', 'awaitedRuns', page)).flat();
   }
 
   /** See `RunOwners.remove`, for the others. */
@@ -372,6 +354,6 @@ function mayRun({ pipelines }: ProcessFacts, pipeline: string | null): boolean {
 }
 
 function processStatusOf(reply: Reply<ProcessReport>): ProcessStatus {
-  const { publicKey: _, pipelines: __, hasInbox: ___, ...facts } = reply.process;
-  return currentProcess({ ...facts, report: reply.type === 'value' ? reply.value : null });
+  const { publicKey: _, pipelines: __, ...facts } = reply.process;
+  return { ...facts, report: reply.type === 'value' ? reply.value : null };
 }

@@ -78,7 +78,7 @@ export class Membership {
   constructor({ client, name, id, sealer, respond, closing, warn, onGone }: MembershipOptions) {
     this.client = client;
     this.name = name;
-    this.#facts = { ...ownFacts(id, sealer.publicKey), hasInbox: true };
+    this.#facts = ownFacts(id, sealer.publicKey);
     this.#warnOf = warn;
     this.#onGone = onGone;
     this.ended = sharedSignal(closing, sessionEnd(client), this.#removed.signal);

@@ -15,7 +15,6 @@ import type { ObservableClient, ZnodeState } from '../../../client/index.ts';
 import { removeZnode } from '../../../client/recipes/pending-work.ts';
 import { persist } from '../../../client/recipes/persist.ts';
 import { unlessAbsent, unlessExists } from '../../../client/requests/unless-absent.ts';
-import { callPrefixOf, oldCallPrefixOf, WITHOUT_KEY } from '../../../compat/app/older-peers.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import { PROCESSES_PATH, type ProcessFacts, parseFacts } from '../health/process-facts.ts';
@@ -67,9 +66,27 @@ export class ProcessCalls {
 
   /** Responds to calls until the membership ends. */
   serve(): void {
-    const id = String(this.#options.callee?.id);
-    this.#serveIn(`${CALLS_PATH}/${id}`, '@');
-    this.#serveIn(CALLS_PATH, oldCallPrefixOf(id));
+    const { client, callee, ended, warn } = this.#options;
+    const parent = `${CALLS_PATH}/${callee?.id}`;
+    const serving = new Map<string, AbortController>();
+    const onCalls = (children: readonly string[] | null): void => {
+      const calls = new Set(children?.filter((child) => child.startsWith('@')));
+      for (const [call, open] of serving) {
+        if (calls.delete(call)) continue;
+        serving.delete(call);
+        open.abort(new Error('the calling process has given up'));
+      }
+      for (const call of calls) {
+        const open = sharedAbort();
+        serving.set(call, open);
+        unlessAbsent(this.#reply(`${parent}/${call}`, open.signal)).catch(warn);
+      }
+    };
+    const watch = client.watchChildren$(parent).subscribe({ next: ({ children }) => onCalls(children), error: warn });
+    void untilAborted(ended).then(() => {
+      watch.unsubscribe();
+      onCalls([]);
+    });
   }
 
   /** All processes that had joined before the call, sorted by name. @throws the signal's reason while the ensemble is unreachable */
@@ -91,7 +108,7 @@ export class ProcessCalls {
       type,
       problem: `process ${process.name} ${what}`,
     });
-    if (process.publicKey === undefined) return failure('silent', WITHOUT_KEY);
+    if (process.publicKey === undefined) return failure('silent', 'does not respond');
     try {
       const reply = this.isOwn(process)
         ? { value: await raceAbort(this.#respond(name, params, signal), signal) }
@@ -111,7 +128,7 @@ export class ProcessCalls {
   async #send(callee: ProcessFacts, request: Buffer, signal: AbortSignal): Promise<unknown> {
     const { client, sealer, ended, warn } = this.#options;
     // A short name, because the callee lists all its open calls at each change.
-    const path = `${CALLS_PATH}/${callPrefixOf(callee)}${randomUUID().slice(-12)}`;
+    const path = `${CALLS_PATH}/${callee.id}/@${randomUUID().slice(-12)}`;
     const create = () => client.create(path, request, { mode: 'ephemeral' });
     const created = unlessAbsent(persist(client, create, signal).catch(unlessExists));
     Promise.allSettled([created, untilAborted(signal)])
@@ -136,29 +153,6 @@ export class ProcessCalls {
       void untilAborted(signal).then(() => watch.unsubscribe());
     });
     return raceAbort(found, signal);
-  }
-
-  #serveIn(parent: string, prefix: string): void {
-    const { client, ended, warn } = this.#options;
-    const serving = new Map<string, AbortController>();
-    const onCalls = (children: readonly string[] | null): void => {
-      const calls = new Set(children?.filter((child) => child.startsWith(prefix)));
-      for (const [call, open] of serving) {
-        if (calls.delete(call)) continue;
-        serving.delete(call);
-        open.abort(new Error('the calling process has given up'));
-      }
-      for (const call of calls) {
-        const open = sharedAbort();
-        serving.set(call, open);
-        unlessAbsent(this.#reply(`${parent}/${call}`, open.signal)).catch(warn);
-      }
-    };
-    const watch = client.watchChildren$(parent).subscribe({ next: ({ children }) => onCalls(children), error: warn });
-    void untilAborted(ended).then(() => {
-      watch.unsubscribe();
-      onCalls([]);
-    });
   }
 
   async #respond(...call: Parameters<Respond>): Promise<unknown> {

@@ -16,8 +16,7 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { messageOf } from '../../../../core/kit/errors.ts';
-import { checkTakesGuests, OWNER_STOPS } from '../../../compat/app/older-owner.ts';
+import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { StandbyThreads } from '../../../ensemble/replicas.ts';
 import { AdminClient } from '../../../kit/admin/admin-client.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
@@ -26,6 +25,7 @@ import { DataDirectoryError, DirectoryInUseError, fullDiskFix } from '../../../k
 import { createLog, type Log, setLogFormat } from '../../../kit/logger.ts';
 import { refuseStartDuringCheck } from '../../../kit/plugin-phases.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
+import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { limitMemory } from '../../../kit/thread-memory.ts';
 import { acceptGuests } from '../../api/sockets/owner-socket.ts';
@@ -53,7 +53,6 @@ import {
   idlePipelines,
   loadOwnerCode,
   newPorts,
-  nullIfMissing,
   startHandlerThreads,
 } from './warm-up.ts';
 
@@ -325,7 +324,7 @@ export class Succession {
   async #claim(signal: AbortSignal, notBeforeMs: number): Promise<boolean> {
     try {
       await pause(Math.max(0, notBeforeMs - monotonicMs()), null, { signal });
-      const response = await this.link.call<ClaimResponse>('join.claim', '{}', { signal }).catch(nullIfMissing);
+      const response = await this.link.call<ClaimResponse>('join.claim', '{}', { signal });
       if (response === 'keeps')
         this.log('warn', `the owner of data directory ${this.dataDir} has no pipelines: none runs until you stop it`);
       if (response === 'has-pipelines') await this.#warnOfIdlePipelines(signal);
@@ -391,7 +390,7 @@ export class Succession {
       return true;
     } catch (error) {
       if (signal.aborted) return false;
-      if (messageOf(error) === OWNER_STOPS) {
+      if (messageOf(error) === runtimeClosedError().message) {
         this.log('info', `waiting to join: the owner of data directory ${this.dataDir} is stopping`);
         await untilAborted(signal);
         return false;
@@ -445,7 +444,9 @@ export class Succession {
       try {
         await raceAbort(client.ask('join.open', { dataDir: this.dataDir }), timeout);
       } catch (error) {
-        if (!this.#isAccepted) checkTakesGuests(error, pid, this.dataDir);
+        // The first builds took no guests.
+        if (!this.#isAccepted && hasCode(error, 'UNKNOWN_REQUEST'))
+          throw new DataDirectoryError(this.dataDir, `incompatible versions: process ${pid} has it. Stop that first`);
       } finally {
         client.close();
       }

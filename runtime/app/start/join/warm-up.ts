@@ -3,7 +3,6 @@
 import { judge, refusalOf } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { currentComparison } from '../../../compat/app/older-comparison.ts';
-import { skipIfTooLarge, ZnodeTooLarge } from '../../../compat/app/older-owner.ts';
 import { checkDataDirectory } from '../../../ensemble/files.ts';
 import { ensemblePorts, readSecurity } from '../../../ensemble/settings.ts';
 import { pipelineSeams } from '../../../events/shared/seams.ts';
@@ -44,10 +43,9 @@ export async function checkAgainstOwner({ config, file }: LoadedConfig, link: Ht
   if (all.length > 0) throw new ConfigError(all);
 }
 
-/** The pipelines of this configuration that the owner does not run. Empty for an owner that cannot list its own. */
+/** The pipelines of this configuration that the owner does not run. */
 export async function idlePipelines({ config }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
-  const owned = await link.call<readonly string[]>('join.pipelines', '{}', { signal }).catch(nullIfMissing);
-  if (owned === null) return [];
+  const owned = await link.call<readonly string[]>('join.pipelines', '{}', { signal });
   return config.pipelines.flatMap(({ name, formerly }) =>
     owned.includes(name) || owned.includes(formerly ?? name) ? [] : name,
   );
@@ -65,11 +63,10 @@ export function checkDirectories({ config }: LoadedConfig): void {
 
 /**
  * The ports that a takeover needs, and that the owner's end will not free. Hosts are not compared, because their addresses may
- * overlap. Empty for an owner that cannot list its ports.
+ * overlap.
  */
 export async function newPorts({ config: { ensemble } }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
-  const owned = await link.call<readonly number[]>('join.ports', '{}', { signal }).catch(nullIfMissing);
-  if (owned === null) return [];
+  const owned = await link.call<readonly number[]>('join.ports', '{}', { signal });
   return ensemblePorts(ensemble).filter(
     ({ key, port }) => port !== 0 && !owned.includes(port) && !(key === 'kafkaPort' && ensemble.kafkaPortFallback),
   );
@@ -79,7 +76,7 @@ export async function newPorts({ config: { ensemble } }: LoadedConfig, link: Htt
 export async function checkPropagators({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
   const { checkMoves } = await import('../../services/move/topic-places.ts');
   const [znodes, origin] = [ownerZnodes(link, signal), file ?? 'the configuration'];
-  await checkMoves(config, { znodes, origin, at: 'start' }).catch(skipIfTooLarge);
+  await checkMoves(config, { znodes, origin, at: 'start' });
 }
 
 /** Compares the schemas with their registries, and registers none. @throws ConfigError, RuntimeConnectionError */
@@ -91,11 +88,11 @@ export async function checkSchemas(
 ) {
   const services = { znodes: ownerZnodes(link, signal), seams: pipelineSeams(log), closing: signal };
   const origin = file ?? 'configuration';
-  await schemasOf({ schemas: config.schemas, directory, origin, services, registers: false }).catch(skipIfTooLarge);
+  await schemasOf({ schemas: config.schemas, directory, origin, services, registers: false });
 }
 
-/** The link reports the 404 for a missing znode or an unknown request as a refusal. */
-export function nullIfMissing(error: unknown): null {
+/** The link reports the 404 for a missing znode as a refusal. */
+function nullIfMissing(error: unknown): null {
   if (error instanceof RuntimeConnectionError && error.code === 'REFUSED') return null;
   throw error;
 }
@@ -115,8 +112,7 @@ function ownerZnodes(link: HttpLink, signal: AbortSignal): Znodes {
       const found = await ask<ZnodeResponse>('znodes.read');
       if (found === null) return null;
       const data = found.isCut ? await ask<string>('join.znode') : (found.data ?? '');
-      if (data === null) throw new ZnodeTooLarge(path);
-      return { data: Buffer.from(data), version: found.stat.version };
+      return data === null ? null : { data: Buffer.from(data), version: found.stat.version };
     },
     commit: () => Promise.reject(new Error("a guest's checks must not change znodes")),
   };

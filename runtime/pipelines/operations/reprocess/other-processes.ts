@@ -35,7 +35,7 @@ export interface WritePause {
 export interface OtherProcesses {
   /** They learn of the reprocess from its znode. @returns what keeps them from having stopped; empty once all have */
   stopOthers(request: StopRequest): Promise<string>;
-  /** @throws RangeError if one that runs the pipeline would ignore the feature */
+  /** @throws Error that names the feature, if one that runs the pipeline does not respond */
   requireOfOthers(pipeline: string, feature: string): Promise<void>;
   /** Whether none of those that respond has a running call of the paused pipeline. */
   areOthersAtRest(pipeline: string): Promise<boolean>;

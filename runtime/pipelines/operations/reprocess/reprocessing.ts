@@ -51,7 +51,7 @@ export class Reprocessing {
       if (isRestarting) this.#checkNotBegun(name);
       lock.checkNotHeld();
       const plan = await planReprocess(this.#running, name, options, this.#others);
-      for (const one of [name, ...(plan.report.downstream ?? [])]) await this.#checkProcesses(one, options);
+      for (const one of [name, ...(plan.report.downstream ?? [])]) await this.#checkProcesses(one);
       for (const one of plan.report.downstream ?? []) this.#checkNotBegun(one);
       if (dryRun) return plan.report;
       await this.#decide(plan, options);
@@ -101,10 +101,8 @@ export class Reprocessing {
     if (unfinished !== null) throw new Error(`pipeline ${name} is already being reprocessed: ${unfinished.step}`);
   }
 
-  async #checkProcesses(pipeline: string, { downstream, countLate }: ReprocessOptions): Promise<void> {
+  async #checkProcesses(pipeline: string): Promise<void> {
     const { storedName } = this.#running.configOf(pipeline);
-    if (downstream) await this.#others.requireOfOthers(pipeline, 'reprocess with downstream');
-    if (countLate) await this.#others.requireOfOthers(pipeline, 'reprocess with countLate');
     const obstacle = await this.#others.stopOthers({ pipeline, storedName, round: FIRST_ROUND });
     if (obstacle !== '') throw new Error(`a reprocess needs all processes that run pipeline ${pipeline}: ${obstacle}`);
   }

@@ -2,7 +2,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { HttpLink } from '../../../../../../runtime/app/calls/link/http-link.ts';
 import type { DeliveriesPiece } from '../../../../../../runtime/app/calls/link/messages.ts';
 import { RemoteMember } from '../../../../../../runtime/app/calls/remote/remote-member.ts';
-import type { SentDeliveries } from '../../../../../../runtime/compat/app/older-owner.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
 const t = suite('app/calls/remote/remote member');
@@ -12,8 +11,19 @@ const EVENT = { specversion: '1.0', id: '1', source: '/', type: 'order' } as con
 /** A member that is sent one delivery as it joins, and then asks for handovers as `consume` does. */
 async function join(first: Partial<DeliveriesPiece>, call = async (_route: string) => ({})) {
   let send = (_: Partial<DeliveriesPiece>): void => {};
-  const follow = (_: string, { onPiece }: { onPiece(piece: SentDeliveries): void }) => {
-    send = (piece) => onPiece({ member: 'm', partitions: [0], leaving: [], lag: 0, deliveries: [], ...piece });
+  const follow = (_: string, { onPiece }: { onPiece(piece: DeliveriesPiece): void }) => {
+    send = (piece) =>
+      onPiece({
+        member: 'm',
+        partitions: [0],
+        leaving: [],
+        lag: 0,
+        deliveries: [],
+        lost: [],
+        handsOver: true,
+        sessionTimeoutMs: 2 ** 30,
+        ...piece,
+      });
     return new Promise(() => {});
   };
   const member = new RemoteMember({ follow, call } as unknown as HttpLink, 'orders', { group: 'books' });
@@ -35,26 +45,17 @@ for (const lost of [[], [0]])
     assert.equal(pulled, [lost.length === 0]);
   });
 
-t('it does not wait for an older process, which confirms nothing', async () => {
-  assert.equal((await join({})).pulled, [true]);
-});
-
 t('it does not wait if its request for handovers fails', async () => {
   assert.equal((await join({ handsOver: false }, () => Promise.reject(new Error('refused')))).pulled, [true]);
 });
 
-t('an older process gets neither heartbeats nor reports, because it has no routes for them', async () => {
-  for (const [first, expected] of [
-    [{}, 'runtime.handOver'],
-    [{ sessionTimeoutMs: 2 ** 30 }, 'runtime.heartbeat runtime.handOver runtime.holdUp'],
-  ] as const) {
-    const routes: string[] = [];
-    const { member, send } = await join(first, async (route) => ({ value: routes.push(route) }));
-    send({ deliveries: [{ topic: 'orders', partition: 0, offset: 1, key: null, event: EVENT }] });
-    for (const delivery of (await member.pull(1)) ?? []) member.reportHoldUp(delivery, { events: 1, forMs: 0 });
-    await nextTurn();
-    assert.is(routes.join(' '), expected);
-  }
+t('its first heartbeat precedes its request for handovers, and its reports follow', async () => {
+  const routes: string[] = [];
+  const { member, send } = await join({}, async (route) => ({ value: routes.push(route) }));
+  send({ deliveries: [{ topic: 'orders', partition: 0, offset: 1, key: null, event: EVENT }] });
+  for (const delivery of (await member.pull(1)) ?? []) member.reportHoldUp(delivery, { events: 1, forMs: 0 });
+  await nextTurn();
+  assert.equal(routes, ['runtime.heartbeat', 'runtime.handOver', 'runtime.holdUp']);
 });
 
 t.run();

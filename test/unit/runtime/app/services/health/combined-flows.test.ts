@@ -6,7 +6,6 @@ import {
 } from '../../../../../../runtime/app/services/health/combined-flows.ts';
 import { findingsOf } from '../../../../../../runtime/app/services/health/findings.ts';
 import type { ProcessStatus } from '../../../../../../runtime/app/services/health/process-reports.ts';
-import { currentProcess } from '../../../../../../runtime/compat/app/status.ts';
 import type { PipelineStatus } from '../../../../../../runtime/pipelines/base/pipeline-status.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
@@ -89,7 +88,7 @@ combined('counts say how many partitions they lack, and status names the silent 
   assert.is(lacking([one, two, silent]), 2);
   // A frozen process has left the list, or the ensemble cannot be reached.
   assert.equal([lacking([one, two]), lacking([])], [2, 4]);
-  // An older release does not report its partitions.
+  // A process may report no partitions.
   assert.equal([lacking([one, processOf('old')]), lacking([one, processOf('old'), silent])], [undefined, 1]);
   assert.equal(combineFlows([one, two, silent])[0]?.notes, [
     'orders: its counts lack 2 of its partitions: no response from silent',
@@ -115,20 +114,15 @@ combined('what differs between processes is shown', () => {
   assert.equal([flow?.state, flow?.generator], ['running, paused', 'running in one, failing in two']);
 });
 
-combined(
-  'slots are added, durations are the longest, and a stall names its process; an older process adds nothing',
-  () => {
-    const stall = { cause: 'slots-busy', detail: 'all are busy' } as const;
-    const { slots: _slots, stall: _stall, oldestMs: _oldestMs, ...older } = ORDERS;
-    const [flow] = combineFlows([
-      processOf('one', { flow: { slots: 8, running: 2, oldestMs: 70, handlerMs: 3 } }),
-      processOf('two', { flow: { slots: 8, oldestMs: 9000, stall } }),
-      currentProcess(JSON.parse(JSON.stringify({ ...processOf('old'), report: { pipelines: [older] } }))),
-    ]);
-    assert.equal([flow?.slots, flow?.running, flow?.oldestMs, flow?.handlerMs], [16, 2, 9000, 3]);
-    assert.equal(flow?.notes, ['orders in two: all are busy (slots-busy)']);
-  },
-);
+combined('slots are added, durations are the longest, and a stall names its process', () => {
+  const stall = { cause: 'slots-busy', detail: 'all are busy' } as const;
+  const [flow] = combineFlows([
+    processOf('one', { flow: { slots: 8, running: 2, oldestMs: 70, handlerMs: 3 } }),
+    processOf('two', { flow: { slots: 8, oldestMs: 9000, stall } }),
+  ]);
+  assert.equal([flow?.slots, flow?.running, flow?.oldestMs, flow?.handlerMs], [16, 2, 9000, 3]);
+  assert.equal(flow?.notes, ['orders in two: all are busy (slots-busy)']);
+});
 
 combined('the events that are left are those of all processes', () => {
   const processes = [processOf('one', { lag: 5 }), processOf('two', { lag: 7 }), silent];
