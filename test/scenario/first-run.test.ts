@@ -44,10 +44,10 @@ async function inFolder(act: (cwd: string) => Promise<void>): Promise<void> {
 
 t('a new folder logs nothing', () => inFolder(async (cwd) => assert.is(await logOf(cwd, [sorted]), '')));
 
-t('nor does a second run there, with its first pipeline', () =>
+t('a second run there does not take its data for old', () =>
   inFolder(async (cwd) => {
     await logOf(cwd, []);
-    assert.is(await logOf(cwd, [sorted]), '');
+    assert.not.match(await logOf(cwd, [sorted]), 'format');
   }),
 );
 

@@ -5,6 +5,11 @@ export const NAMES_THE_PAST =
   /\b(?:older|earlier) (?:release|build|worker|copy of|threadkeeper)|\bolder (?:process|owner|client|guest)|\b(?:older|earlier) versions?\b(?! of)|\bformat \d+\b(?!\.\d)|(?<![\d.^-])0\.1\.0\b|\brelease \d+\.\d+\.\d+\b/i;
 
 const BY_REASON = {
+  'it has the number of the format': ['core/events/topics/data-format.ts'],
+  'it shows or labels the runs of data format 6': [
+    'runtime/cli/events/unlabeled-runs.ts',
+    'runtime/page/unlabeled-runs.tsx',
+  ],
   'it writes or sends something so that an earlier release can read it': [
     'core/events/envelope/shared-ids.ts',
     'core/events/operators/joined-changes.ts',

@@ -21,7 +21,6 @@ import type { ThreadDeath } from '../../../kit/plugin-phases.ts';
 import { RECENT_FAILURES } from '../../../pipelines/base/pipeline-status.ts';
 import { describeConnection } from '../ensemble/connection.ts';
 import { judgePipeline } from './pipeline-findings.ts';
-import { isOutdated } from './process-facts.ts';
 import { CRASH_LOOP, type Crash, type ProcessReport } from './process-reports.ts';
 import { type GroupFacts, ofGroups } from './progress-findings.ts';
 import type { RuntimeStatus } from './runtime-status.ts';
@@ -83,7 +82,7 @@ function* ofProcesses(facts: HealthFacts): Iterable<JudgedFinding> {
   const isAlone = processes.length <= 1;
   if (isAlone)
     yield* ofReport({ ...pipelines, plugins, threadDeath: processes[0]?.report?.threadDeath ?? threadDeath, crashes });
-  for (const { name, version } of processes.filter(isOutdated))
+  for (const { name, version } of processes.filter(({ isOutdated }) => isOutdated))
     yield finding(
       'old-release',
       `process ${name} runs Threadkeeper ${version}, and holds up the partitions that it gets`,

@@ -29,11 +29,14 @@ export interface ProcessFacts extends GeneratorHost {
   readonly pipelines?: readonly string[];
   /** @internal Encrypts calls to the process. Each session has its own key. */
   readonly publicKey?: string;
-  /** @internal The latest data format that the process can open. */
-  readonly readableFormat?: number;
+  /** @internal It runs an earlier release. After the upgrade, such a process can commit nothing. */
+  readonly isOutdated?: true;
 }
 
-export type OwnFacts = Omit<ProcessFacts, 'name' | 'generators'>;
+export interface OwnFacts extends Omit<ProcessFacts, 'name' | 'generators'> {
+  /** The latest data format that the process can open. */
+  readonly readableFormat: number;
+}
 
 let ids = 0;
 
@@ -76,11 +79,6 @@ export function hasEnded({ pid, pidSpace: space }: Pick<ProcessFacts, 'pid' | 'p
   } catch (error) {
     return hasCode(error, 'ESRCH');
   }
-}
-
-/** Whether it runs an earlier release. Such a process was frozen during the upgrade, and can commit nothing. */
-export function isOutdated({ readableFormat = 0 }: ProcessFacts): boolean {
-  return readableFormat < DATA_FORMAT;
 }
 
 /** Those that have a session, and have not certainly ended. */
@@ -129,6 +127,6 @@ export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts 
     generators: generators.map(String),
     ...(Array.isArray(found.pipelines) && { pipelines: found.pipelines.map(String) }),
     ...(typeof found.publicKey === 'string' && { publicKey: found.publicKey }),
-    ...(typeof found.readableFormat === 'number' && { readableFormat: found.readableFormat }),
+    ...(Number(found.readableFormat ?? 0) < DATA_FORMAT && { isOutdated: true }),
   };
 }

@@ -18,7 +18,6 @@ import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import type { Lifecycle } from '../../../pipelines/lifecycle/lifecycle.ts';
 import {
   hasEnded,
-  isOutdated,
   type OwnFacts,
   ownFacts,
   PROCESSES_PATH,
@@ -108,7 +107,7 @@ export class Membership {
       next: (event) => {
         // With an incomplete list, this process would take every generator.
         knowsAll ||= event.type === 'initialized';
-        if (knowsAll) elections.consider(this.processes.filter((one) => !isOutdated(one)));
+        if (knowsAll) elections.consider(this.processes.filter(({ isOutdated }) => !isOutdated));
         const gone = event.type === 'removed' ? parseFacts(baseName(event.znode.path), event.znode.data) : null;
         if (gone?.name === name) this.#removed.abort(new Error('its znode was removed'));
         // After an outage, the znode of a lost session may expire when its process has already joined again.

@@ -6,9 +6,9 @@ import { isOutcome } from '../../../../../core/kit/errors.ts';
 import type { EventZnodes } from '../../../../events/shared/event-znodes.ts';
 import { DataDirectoryError } from '../../../../kit/files/storage-errors.ts';
 import { JoinFolder } from '../../../data/directory/join-folder.ts';
-import { isOutdated, readLiveProcesses } from '../../health/process-facts.ts';
+import { readLiveProcesses } from '../../health/process-facts.ts';
 
-export const STOP_ALL = 'Stop all processes of that release, and then start the new ones';
+const STOP_ALL = 'Stop all processes of that release, and then start the new ones';
 
 /** On an external ensemble. Only workers are listed there. @throws Error that names them */
 export async function refuseOlderWorkers(znodes: EventZnodes): Promise<void> {
@@ -17,7 +17,7 @@ export async function refuseOlderWorkers(znodes: EventZnodes): Promise<void> {
     isOutcome(error, 'NO_AUTH') ? [] : Promise.reject(error),
   );
   const older = live
-    .filter(isOutdated)
+    .filter(({ isOutdated }) => isOutdated)
     .map(({ name, version, pid, address }) => `process ${name} (Threadkeeper ${version}, pid ${pid} at ${address})`);
   if (older.length === 0) return;
   const killed = 'A process that was killed on another machine counts until its session ends, usually after 10 seconds';
