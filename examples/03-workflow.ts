@@ -12,7 +12,6 @@ const DAY_MS = 86_400_000;
 
 const order = defineWorkflow({
   name: 'order',
-  version: 1,
   // This function runs again after a restart, and gets the stored results of finished steps. So side effects belong in steps.
   async run({ data }, { step, waitFor }) {
     await step('charge', () => console.log(`charged for ${data}`), { undo: () => console.log(`refunded ${data}`) });

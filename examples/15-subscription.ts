@@ -14,7 +14,6 @@ let booked = 0;
 
 const invoice = defineWorkflow({
   name: 'invoice',
-  version: 1,
   async run(_event, { step, waitFor }) {
     await waitFor('paid');
     await step('book', () => (booked += 1));

@@ -161,7 +161,6 @@ const CLASS_READERS = {
     'runtime/pipelines/runs/decisions/sweep.ts',
     'runtime/pipelines/runs/expiry/run-deleter.ts',
   ],
-  "errors of a user's workflow": ['plugins/workflow/old-rules/error-classes.ts'],
   'the call fails either way, and the class only says how to report that': [
     'core/events/kafka/struct-codec.ts',
     'plugins/generators/topic-replay/selection.ts',

@@ -39,7 +39,6 @@ export const chat = defineHandler({
 
 export const agent = defineWorkflow({
   name: 'agent',
-  version: 1,
   topic: questions,
   startOn: 'asked',
   async run({ data: { chat, id, turns } }, { step, sleep, waitFor, race, emit }) {

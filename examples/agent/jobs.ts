@@ -12,7 +12,6 @@ export const schedules = defineTopic('schedules', Schedule.nullable());
 
 export const document = defineWorkflow({
   name: 'document',
-  version: 1,
   input: z.array(z.string()),
   run: ({ data: texts }, { map, child }) => map(texts, (text, n) => child(`section ${n}`, section, text)),
 });

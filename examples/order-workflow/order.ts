@@ -11,7 +11,6 @@ const DAY = 86_400_000;
 
 export default defineWorkflow({
   name: 'order',
-  version: 1,
   topic: orders,
   options: z.object({ graceMs: z.number() }),
   async run({ data }, { key, options, step, sleep, waitFor, race, child }) {

@@ -6,7 +6,6 @@ import { warehouse } from './services.ts';
 
 export default defineWorkflow({
   name: 'shipping',
-  version: 1,
   input: z.object({ order: z.string(), graceMs: z.number() }),
   async run({ data }, { step, sleep }) {
     await sleep('grace', data.graceMs);

@@ -8,7 +8,6 @@ const HEIGHTS = [480, 1080];
 
 export const release = defineWorkflow({
   name: 'release',
-  version: 1,
   async run({ data: { video } }, { child, step }) {
     const files = await Promise.all(HEIGHTS.map((height) => child(`${height}p`, encode, { video, height })));
     const announcedOn = await step('announce', () => {

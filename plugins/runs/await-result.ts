@@ -168,7 +168,7 @@ function causeOf({ error: message = '', failure = { name: 'Error', message }, st
   return Object.assign(errorOf(failure), step !== undefined && { step }, stack !== undefined && { stack });
 }
 
-/** A start leaves no state if it fails before it reaches the handler, or its workflow has no `version`. */
+/** A start leaves no state if it fails before it reaches the handler. */
 async function missingError(queue: Queue, awaited: AwaitedKey): Promise<Error> {
   const name = nameOf(queue, awaited);
   const refusal = await within(WORKER_WAIT_MS, undefined, () => refusalOf(queue, awaited)).catch(() => {});

@@ -18,7 +18,7 @@ export interface CheckReport {
   readonly misfits: readonly RunGroup[];
   /** The runs that fit, but have an open `waitFor` whose `match` would change. */
   readonly changedMatches: readonly RunGroup[];
-  /** The open runs that it could not judge, such as those without a `version`. */
+  /** The open runs that it could not judge, such as those that kept changing. */
   readonly unchecked: readonly RunGroup[];
 }
 

@@ -6,9 +6,12 @@ import { propertiesOf } from './errors.ts';
 import type { RunsRuntime } from './queue.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 
+export const FINAL_ADVICE =
+  'has a failed run, which is final: you can only retry a held run. Start a new one with another key, or remove this one first';
+
 /**
- * Continues a held run with today's code, or a failed job. Its steps get new attempts, with the same ids and checkpoints. Without a
- * `version`, it rewinds a failed run. It resolves once that is stored. To wait for the result, send the starting request again.
+ * Continues a held run with today's code, or a failed job. Its steps get new attempts, with the same ids and checkpoints.
+ * It resolves once that is stored. To wait for the result, send the starting request again.
  *
  *     await retryRun(runtime, 'orders', 'tea');
  *
@@ -22,6 +25,7 @@ export async function retryRun(runtime: RunsRuntime, pipeline: string, key: stri
   const where = `key ${JSON.stringify(key)} of pipeline ${pipeline}`;
   if (typeof workflow !== 'string') throw new RangeError(`${where} has no run`);
   if (isShownRefusal({ status, id })) throw new RangeError(`${where} ${REDRIVE_ADVICE}`);
+  if (status === 'failed' && !run.isJob) throw new RangeError(`${where} ${FINAL_ADVICE}`);
   const needed = unmetNeedOf(run);
   if (needed !== null) throw new RangeError(`the run of ${where} is ${status}: you can only retry ${needed}`);
   // A command bypasses the topic, so its name does not matter.
@@ -33,9 +37,7 @@ export async function retryRun(runtime: RunsRuntime, pipeline: string, key: stri
 }
 
 /** @returns what a retry needs, or null if this run takes one */
-function unmetNeedOf({ status, error, version, isJob, undoing }: Readonly<Record<string, unknown>>): string | null {
+function unmetNeedOf({ status, isJob, undoing }: Readonly<Record<string, unknown>>): string | null {
   if (isJob) return takes(phaseOfRun({ status, undoing }), 'retry') ? null : 'a failed job';
-  if (version !== undefined) return status === 'held' ? null : 'a held run, and an ended one is final';
-  const isFailing = status === 'running' && error !== undefined;
-  return status === 'failed' || isFailing ? null : 'a failed run';
+  return status === 'held' ? null : 'a held run';
 }

@@ -31,7 +31,7 @@ export interface ErrorRecord {
 
 /** The undo of a step. */
 export interface UndoRecord extends Attempts {
-  /** `failed`: the run waits for a retry. Without a `version` it then becomes `stuck`: a dead letter. */
+  /** `failed`: the run waits for a retry. `stuck` means the same, in a run that an earlier release has stored. */
   status: 'pending' | 'done' | 'failed' | 'stuck';
 }
 
@@ -139,7 +139,7 @@ export interface WorkflowRun<Result = unknown> {
   undoing?: 'failed' | 'cancelled' | undefined;
   /** What `run` returned. */
   result?: Result;
-  /** Why the run failed, was cancelled, is held, or waits for a redrive. */
+  /** Why the run failed, was cancelled, or is held. */
   error?: string;
   /** The stack of that error. */
   stack?: string | undefined;

@@ -38,6 +38,7 @@ import type { Names, Queue, ResultOptions, RunsRuntime } from './queue.ts';
 import { eventOf, isAwaited, lacksWorker, nameOfKey, WORKER_WAIT_MS } from './queue.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 import { keyFor, newId, withKeyAndId } from './repeatable.ts';
+import { FINAL_ADVICE } from './retry-run.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 import { retryOfKey, selectionToCancel, selectionToRetry } from './selected.ts';
 import { storeInOrder, withCarriedStart } from './send-with-start.ts';
@@ -233,13 +234,13 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */
   cancel(key: string, options?: CancelOptions): Promise<void>;
-  /** Cancels the matching runs whose starts were stored before the call: by default, the unfinished ones, and failed ones without a `version`. @returns how many */
+  /** Cancels the matching runs whose starts were stored before the call: by default, the unfinished ones. @returns how many */
   cancel(which: RunSelection & CancelOptions, options?: CancelOptions): Promise<number>;
   async cancel(which: string | (RunSelection & CancelOptions), options: CancelOptions = {}): Promise<unknown> {
     check('cancel', withoutUndo(options), ['keepRunning', 'undo']);
     if (typeof which !== 'string') {
       checkCommand('cancel', withoutUndo(which));
-      return (await this.#backend.cancelAll(selectionToCancel(this.#queue.isJob, { ...which, ...options }))).count;
+      return (await this.#backend.cancelAll(selectionToCancel({ ...which, ...options }))).count;
     }
     await this.#backend.cancel(which, { ...options });
     try {
@@ -275,6 +276,7 @@ export class Runs<Data = unknown, Result = unknown> {
     const name = nameOfKey(this.#queue.pipeline, which);
     if (run === undefined) throw new RangeError(`${name} has no run`);
     if (isShownRefusal(run)) throw new RangeError(`${name} ${REDRIVE_ADVICE}`);
+    if (run.status === 'failed' && !run.isJob) throw new RangeError(`${name} ${FINAL_ADVICE}`);
     const other =
       version === undefined ? ', or end a backoff' : ', or give an open run another version that its steps fit';
     throw new RangeError(`${name} is ${run.status}: you can only retry a held run or a failed job${other}`);

@@ -6,13 +6,13 @@ import type { Conditions } from './commands.ts';
 import { causeOf, UNDO_OF } from './position.ts';
 import type { RunPhase, StepRecord, WorkflowRun } from './run-state.ts';
 
-/** The labels that all runs in a phase have. A run without a `version` that waits for a redrive is held, but its status is `running`. */
+/** The labels that all runs in a phase have. */
 const LABELS_OF_PHASE = {
   waiting: { status: 'running' },
   delayed: { status: 'running' },
   running: { status: 'running' },
   suspended: { status: 'running' },
-  held: { problem: true },
+  held: { status: 'held' },
   done: { status: 'done' },
   failed: { status: 'failed' },
   cancelled: { status: 'cancelled' },
@@ -48,11 +48,10 @@ export function labelsOf({ status, phase }: RunFilter): Selection['where'][numbe
 
 export type Chosen = RunFilter & { readonly prefix?: string | undefined };
 
-/** By default, it has the failed runs without a `version`, which a retry would rewind. Emptying a queue keeps its failed jobs. */
-export function selectionToCancel(isJob: boolean | undefined, { prefix = '', ...filter }: Chosen): Selection {
+/** By default, it has the open runs. So emptying a queue keeps its failed jobs. */
+export function selectionToCancel({ prefix = '', ...filter }: Chosen): Selection {
   const named = labelsOf(filter);
-  const usual = isJob ? ['held', 'running'] : ['held', 'running', 'failed'];
-  return { prefix, filter, where: named ? [named] : usual.map((status) => ({ status })) };
+  return { prefix, filter, where: named ? [named] : [{ status: 'held' }, { status: 'running' }] };
 }
 
 /** Unless you name their status, runs that have given up on purpose are not retried. */

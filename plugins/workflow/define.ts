@@ -3,6 +3,7 @@
 import type { EventOf, HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { RunSetup } from '../../core/hooks/run-host.ts';
 import { RUN_SCHEMA } from '../compat/runs/old-records.ts';
+import { STOPPED_LABELS } from '../compat/workflow/unversioned.ts';
 import { withConfigured } from '../runs/attempts.ts';
 import type { Stored } from '../runs/context.ts';
 import {
@@ -40,7 +41,7 @@ export interface WorkflowSettings<
   Input = undefined,
   Result = unknown,
 > extends RunSettings<Topic, Options, Input> {
-  /** A whole number from 1. With it, an outage or a bug holds a run instead of undoing it. Raise it when you change the steps. */
+  /** A whole number from 1. Raise it when you change the steps. Default 1. */
   readonly version?: number;
   /** The type of the event that cancels the key's run, and undoes its steps. */
   readonly cancelOn?: string;
@@ -118,7 +119,6 @@ type ContextOf<Events extends EventSchemas, Options, Data> = IfDeclared<
  *
  *     export default defineWorkflow({
  *       name: 'welcome',
- *       version: 1,
  *       async run(_event, { key, step, sleep }) {
  *         await sleep('a day', 86_400_000);
  *         await step('mail', ({ id }) => sendTips(key, id));
@@ -155,7 +155,7 @@ export function defineWorkflow<
   >,
 ): RunPlugin<StartData<Topic, TypedInput<Topic, Input, Data, Spec>>, Stored<Result>> &
   IfDeclared<Events, { readonly events: Events }, unknown> {
-  const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart, events } = definition;
+  const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version = 1, restart, events } = definition;
   const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition) ?? faultInEvents(events);
   if (fault !== null) throw new TypeError(`workflow ${name} ${fault}`);
   // The handler passes the output of the schema, so the casts are safe.
@@ -183,7 +183,8 @@ export function defineWorkflow<
     settings,
     events,
     moreOptions: ['version', 'cancelOn', 'restart', 'events'],
-    isVersioned: definition.version !== undefined,
+    hasDefaultVersion: definition.version === undefined,
+    outdatedLabels: STOPPED_LABELS,
     view: RUN_VIEW,
     reader: readerOf(settings),
     expiry: expiryOf(definition.keepMs),
@@ -201,12 +202,10 @@ export function defineWorkflow<
 function faultIn({
   startOn = 'start',
   cancelOn,
-  version,
-  retry,
-}: Pick<WorkflowSettings, 'startOn' | 'cancelOn' | 'version' | 'retry'>): string | null {
+  version = 1,
+}: Pick<WorkflowSettings, 'startOn' | 'cancelOn' | 'version'>): string | null {
   if (cancelOn !== undefined && (typeof cancelOn !== 'string' || cancelOn === startOn))
     return 'needs an event type for cancelOn that differs from startOn';
-  if (version === undefined) return retry?.thenEveryMs === undefined ? null : 'needs a version for thenEveryMs';
   if (!(Number.isSafeInteger(version) && version >= 1))
     return `needs a whole number from 1 as its version, found ${JSON.stringify(version)}`;
   return null;

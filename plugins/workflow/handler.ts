@@ -20,12 +20,12 @@ import {
 import type { RunHost } from '../../core/hooks/run-host.ts';
 import { commandOfTimer } from '../compat/runs/timer-commands.ts';
 import type { StoredState } from '../compat/workflow/formats.ts';
+import { giveVersion } from '../compat/workflow/unversioned.ts';
 import { applySettings, skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { carriesStart } from '../runs/carried-start.ts';
 import { isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
-import { isOwned } from '../runs/owner.ts';
 import { showsRefusal } from '../runs/refused-start.ts';
 import { hasEnded, idOf, ON_FAILURE } from '../runs/run-state.ts';
 import { catchRejections } from '../runs/scope.ts';
@@ -51,7 +51,7 @@ import { errorOfHold, watchEnds } from './reports.ts';
 import { Step } from './steps/step.ts';
 import { isHead, type RunHead } from './stored/head.ts';
 import { watchInvariants } from './stored/invariants.ts';
-import { rowOf, rulesOf } from './stored/phases.ts';
+import { rowOf } from './stored/phases.ts';
 import type { StoredStep, TaskData } from './stored/records.ts';
 import type { Run } from './stored/run.ts';
 
@@ -71,7 +71,6 @@ export class WorkflowHandler {
   readonly #context: HandlerContext;
   readonly #cache: RunCache;
   readonly #warn: WarnOfKey;
-  #hasExplained = false;
 
   constructor(workflow: Workflow, context: HandlerContext) {
     this.#workflow = workflow;
@@ -98,7 +97,6 @@ export class WorkflowHandler {
       reportIgnored(event, this.#warn.bind(this, call.key));
       return {};
     }
-    if (this.#isStart(event, stateIn(call)) && !isOwned(event)) this.#explainOldRules();
     return await this.#turn(call, (turn) => takeEvent(turn, event, call));
   }
 
@@ -119,15 +117,6 @@ export class WorkflowHandler {
 
   #skips(call: HandlerCall): boolean {
     return isCommand(call.event) && !isCommandFor(call, this.#context.pipelineNames ?? [this.#context.pipeline]);
-  }
-
-  #explainOldRules(): void {
-    const { name, version } = this.#workflow;
-    if (version !== undefined || this.#hasExplained) return;
-    this.#hasExplained = true;
-    this.#context.log.warn(
-      `workflow ${name} has no version, so an outage or a bug undoes its runs. With version: 1, they wait for a retry`,
-    );
   }
 
   async onTimer(timer: Timer, call: HandlerCall): Promise<TypedResult> {
@@ -174,7 +163,7 @@ export class WorkflowHandler {
       if (typeof found === 'string') throw new NonRetryableError(found);
       return found;
     }
-    if (cached.run.isStopped && !cached.run.rules.stopsByLetter) throw skipped('its run is held');
+    if (cached.run.isStopped) throw skipped('its run is held');
     const replay = await cached.replayed();
     if (replay.misfit !== null) throw skipped(replay.misfit.text);
     await replay.settleUntilEnd();
@@ -200,10 +189,7 @@ export class WorkflowHandler {
     if (timer === undefined) return await this.#onFailedEvent(call, error);
     const command = commandOfTimer(timer);
     if (command?.type === 'cancel') return await this.#commitOnly(call, (turn) => obey(turn, command));
-    const state = stateIn(call);
-    const needsLetter = state !== undefined && rulesOf(state).stopsByLetter;
-    const result = await this.#commitOnly(call, (turn) => takeFailedTimer(turn, error));
-    return needsLetter ? { ...result, handled: false } : result;
+    return await this.#commitOnly(call, (turn) => takeFailedTimer(turn, error));
   }
 
   /** A turn that does not continue its run, and leaves that to a timer. */
@@ -223,13 +209,10 @@ export class WorkflowHandler {
   async #onFailedEvent(call: HandlerCall, error: unknown): Promise<FailureResult> {
     if (this.#skips(call)) return {};
     const { event } = call;
-    const { version } = this.#workflow;
     // A turn changes the state that it is given.
     const state = copyOf(stateIn(call));
     const isStart = this.#isStart(event, state);
-    const keepsStart = version !== undefined || event.workflowcall !== undefined;
-    const keepsEvent = isStart ? keepsStart : state?.status === 'running';
-    if (!keepsEvent) return {};
+    if (!isStart && state?.status !== 'running') return {};
     if (await this.#isAtFault(call)) return isStart ? await this.#onRefusedStart(call, state, error) : {};
     const result = await this.#turn(call, (turn) => takeEventAlone(turn, event, call), state);
     return { ...result, handled: true };
@@ -249,10 +232,8 @@ export class WorkflowHandler {
   }
 
   async #onRefusedStart(call: HandlerCall, state: StoredState | undefined, error: unknown): Promise<TypedResult> {
-    const { restart, version } = this.#workflow;
     const hasRun = state !== undefined && state.status !== 'not-started';
-    const notesRefusals = hasRun ? restart : version !== undefined;
-    if (!notesRefusals) return {};
+    if (hasRun && !this.#workflow.restart) return {};
     return await this.#turn(call, (turn) => takeRefusedStart(turn, error), state);
   }
 
@@ -286,8 +267,9 @@ async function playTurn(turn: Turn, call: HandlerCall, act: Action): Promise<Typ
   const { run } = turn;
   const { head } = run;
   const told = { owner: head.owner, held: head.held, isPaused: head.isPaused };
-  const checkInvariants = watchInvariants(run);
   const { held, stuck } = head;
+  giveVersion(run);
+  const checkInvariants = watchInvariants(run);
   const reportEnd = call.watch && watchEnds(call.watch, run);
   turn.watch = call.watch;
 

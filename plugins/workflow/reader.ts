@@ -9,12 +9,12 @@ import { runIdOf } from '../runs/ids.ts';
 import { findStart, isComplete, type KeyStarts } from '../runs/known-starts.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import { isOwned, isSameChild } from '../runs/owner.ts';
+import type { ReadSettings } from '../runs/queue.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
 import { snapshotOf } from './check/snapshot.ts';
 import { outcomeOf } from './life/results.ts';
-import type { Workflow } from './replay/replay.ts';
 import { isHead, type RunHead } from './stored/head.ts';
 import { KNOWN_EVENT_PREFIX, type KnownEvent, KnownEvents } from './stored/known-events.ts';
 import { namesUndo, namesWait } from './stored/labels.ts';
@@ -23,7 +23,7 @@ import { type NewStart, type StoredStart, taskNameOf } from './stored/records.ts
 import type { Run } from './stored/run.ts';
 import { RUN_VIEW } from './view.ts';
 
-type Definition = Pick<Workflow, 'name' | 'startOn' | 'cancelOn' | 'version' | 'restart'>;
+type Definition = ReadSettings;
 
 /** A run with several open steps has the first of their phases. */
 const PHASES_OF_STEPS = ['running', 'waiting', 'delayed', 'suspended'] as const;
@@ -86,11 +86,9 @@ function listed(key: CurrentKey): ReturnType<RunReader['listed']> {
   const stored = withHead(key);
   if (stored === undefined) return undefined;
   const { head, labels } = stored;
-  const { retry, cancel, skipUndo } = rowOf(head);
-  const isOpen = head.status === 'running';
-  // One that is still failing is offered no retry yet.
-  const canRetry = retry === 'rewind' || (isOpen && labels.problem !== undefined);
-  return { labels, actions: { canRetry, canCancel: cancel !== null, canSkipUndo: isOpen && skipUndo !== null } };
+  const { cancel, skipUndo } = rowOf(head);
+  const canRetry = head.held !== undefined;
+  return { labels, actions: { canRetry, canCancel: cancel !== null, canSkipUndo: skipUndo !== null } };
 }
 
 function committedRun(key: CurrentKey): WorkflowRun | undefined {
@@ -139,10 +137,7 @@ function newRun({ name, version }: Definition, { pipeline, nowMs }: CurrentKey, 
 
 /** An open run ends only after its undo, and a cancel can come too late. So this shows it as being cancelled. */
 function cancelled(run: WorkflowRun, why: string): WorkflowRun {
-  const action = rowOf(run).cancel;
-  if (action === 'cancelEnding' && hasEnded(run))
-    return { ...run, status: 'cancelled', error: `${run.error}; then ${why}` };
-  if (action !== 'cancel') return run;
+  if (rowOf(run).cancel === null) return run;
   return { ...run, status: 'running', undoing: 'cancelled', error: why, stack: undefined, dueAtMs: undefined };
 }
 
@@ -150,7 +145,6 @@ function phaseOf(run: WorkflowRun, key: CurrentKey): RunPhase {
   const { status, dueAtMs } = run;
   if (status === 'not-started') return 'waiting';
   if (status !== 'running') return status;
-  if (waitsForRedrive(run, key)) return 'held';
   if (dueAtMs !== undefined) return dueAtMs > key.nowMs ? 'delayed' : 'waiting';
   const phase = phaseOfSteps(run, key);
   return phase === 'waiting' && hasOnlyWaits(run, key) ? 'suspended' : phase;
@@ -170,12 +164,6 @@ function standingOf({ labels, taskDueMs, readRecord }: OpenRun): Standing {
   if (head.dueAtMs !== undefined) return head.dueAtMs;
   if (head.undoing !== undefined && !namesUndo(labels) && taskDueMs !== 0) return 'unsure';
   return taskDueMs ?? (namesWait(labels) ? 'suspended' : 'unsure');
-}
-
-/** Without a `version`, such a run keeps its status. An unhandled start or cancel may have moved it on. */
-function waitsForRedrive({ id, undoing }: WorkflowRun, { state }: CurrentKey): boolean {
-  if (!isHead(state) || state.stuck === undefined) return false;
-  return state.id === id && state.undoing === undoing;
 }
 
 function phaseOfSteps({ steps, undoing }: WorkflowRun, key: CurrentKey): RunPhase {

@@ -322,7 +322,7 @@ function declareRuns(events: Command, run: RunCommand): void {
     .action(run(async () => (await import('./events/runs.ts')).countRuns));
   ofRuns('retry', 'continue held runs, failed jobs, and failed runs without a version')
     .addOption(
-      new Option('--key <K>', 'only this run; it may also be in a backoff, or wait for a redrive').conflicts([
+      new Option('--key <K>', 'only this run; it may also be in a backoff').conflicts([
         'phase',
         'prefix',
         'problems',

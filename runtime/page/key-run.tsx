@@ -28,7 +28,7 @@ export const UNDOS: Readonly<Record<string, string>> = {
   pending: 'Undoing',
   done: 'Undone',
   failed: 'Undo failed',
-  stuck: 'Undo waits for a redrive',
+  stuck: 'Undo failed',
 };
 
 interface RunProps {

@@ -36,7 +36,7 @@ t.after.each(async () => {
   directory.remove();
 });
 
-async function open(version: keyof typeof WRITTEN_MS, store = 'kept', settings = {}): Promise<void> {
+async function open(version: keyof typeof WRITTEN_MS, store = 'kept'): Promise<void> {
   directory = makeTemporaryDirectory('upgrade');
   unpackFixture(`data-directory-version-${version}`, directory.path);
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, 'data') };
@@ -47,7 +47,7 @@ async function open(version: keyof typeof WRITTEN_MS, store = 'kept', settings =
   calls = { orders: [], chat: [], jobs: [] };
   const chat = chatOf({ isUpgraded: true, calls: calls.chat });
   const handlers = {
-    orders: ordersOf({ isUpgraded: true, calls: calls.orders }, settings),
+    orders: ordersOf({ isUpgraded: true, calls: calls.orders }),
     ...(version === 7 && {
       chat,
       fair: { use: chat, ...FAIR },
@@ -63,7 +63,8 @@ const countsOf = (pipeline: string) => app.countStates(pipeline, { by: 'status' 
 
 async function finishRuns(moreCalls: readonly string[] = []): Promise<void> {
   const before: Record<string, WorkflowRun> = JSON.parse(readFileSync(join(directory.path, 'runs.json'), 'utf8'));
-  for (const key of ['done', 'failed', 'waiting']) assert.equal(await runOf(key), before[key]);
+  for (const key of ['done', 'failed']) assert.equal(await runOf(key), before[key]);
+  assert.equal({ version: 0, ...(await runOf('waiting')) }, { version: 0, ...before.waiting });
   await app.publish('orders', { type: 'approved', partitionkey: 'waiting' });
   for (const key of Object.keys(before)) {
     await eventually(async () => (await runOf(key))?.status !== 'running');
@@ -75,23 +76,21 @@ async function finishRuns(moreCalls: readonly string[] = []): Promise<void> {
   assert.is((await runOf('retrying'))?.result, before.retrying?.steps.at(-1)?.error);
 }
 
-async function retryFailedRun(): Promise<void> {
-  await retryRun(app, 'orders', 'failed');
-  await app.request('orders', { type: 'placed', partitionkey: 'failed' });
-  assert.equal(calls.orders, ['failed: reserve 1', 'failed: charge 1', 'failed: ship 1']);
+async function checkFailedRun(): Promise<void> {
+  await assert.rejects(retryRun(app, 'orders', 'failed'), /is final.*Start a new one/);
+  assert.equal(calls.orders, []);
 }
 
-for (const [name, settings] of Object.entries({ with: { version: 1 }, without: {} }))
-  t(`runs of format 9 continue by their own rules, ${name} a version in the new code`, async () => {
-    await open('9-runs', 'kept', settings);
-    await finishRuns(['calling: ship 1']);
-    await retryFailedRun();
-  });
+t('runs of format 9 continue where they were', async () => {
+  await open('9-runs');
+  await finishRuns(['calling: ship 1']);
+  await checkFailedRun();
+});
 
-t('runs of format 6 continue where they were, and a failed one can be retried', async () => {
+t('runs of format 6 continue where they were, and a failed one is final', async () => {
   await open('6-runs');
   await finishRuns();
-  await retryFailedRun();
+  await checkFailedRun();
 });
 
 t('runs of format 6 get their labels when their states are written back', async () => {
@@ -109,7 +108,7 @@ for (const store of ['kept', 'lost']) {
     await open(7, store);
     await finishRuns(['calling: ship 1']);
     assert.equal(await countsOf('orders'), { done: 5, failed: 2 });
-    await retryFailedRun();
+    await checkFailedRun();
     await checkTasks();
     await checkStream();
     await checkTenants();

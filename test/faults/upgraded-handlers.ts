@@ -13,10 +13,11 @@ interface Release {
 }
 
 /** A key's name says where its run stops. */
-export function ordersOf({ isUpgraded, calls }: Release, settings: object = {}) {
+export function ordersOf({ isUpgraded, calls }: Release) {
   return defineWorkflow({
-    ...settings,
     name: 'orders',
+    // Its stored runs began without one.
+    version: 1,
     startOn: 'placed',
     retry: RETRY,
     async run(_, { key, step, sleep, waitFor, call }) {

@@ -42,7 +42,7 @@ export function workflowsOf(
         return result;
       },
     });
-  return [define('versioned', { version: 1 }), define('plain', {})];
+  return [define('versioned', { version: 1 }), define('plain', isUpgraded ? { version: 1 } : {})];
 }
 
 async function waitAsNamed(topic: string, { key, sleep, waitFor, call, map, race }: Workflow.FullContext) {

@@ -34,7 +34,6 @@ const RESULTS = {
   racing: 'pause',
   retrying: 'retrying',
   running: 'running',
-  buggy: 'buggy',
   grandparent: ['old', 'new'],
 };
 /** The steps that are left, with their attempts and checkpoints. */
@@ -76,9 +75,11 @@ async function open(afterMs: number): Promise<readonly workflow.RunPlugin[]> {
   return handlers;
 }
 
-async function finishRuns(runs: workflow.Runs): Promise<void> {
+async function finishRuns(name: string, runs: workflow.RunsHandle): Promise<void> {
   for (const key of ['waiting', 'waiting-second']) await runs.send(key, 'approved', 'new');
-  await runs.retry('buggy');
+  // Without a version, the bug has undone its run.
+  if (name === 'plain') await assert.rejects(runs.retry('buggy'), /is final/);
+  else assert.equal([await runs.retry('buggy'), await runs.result('buggy')], [1, 'buggy']);
   await runs.cancel('cancelled');
   for (const [key, result] of Object.entries(RESULTS)) assert.equal(await runs.result(key), result, key);
   for (const key of ['cancelled', 'waiting-cancelled']) await assert.rejects(runs.result(key), /is cancelled/);
@@ -87,8 +88,7 @@ async function finishRuns(runs: workflow.Runs): Promise<void> {
 
 function assertCalls(name: string): void {
   const own = (all: readonly string[]) => all.filter((one) => one.startsWith(name)).map((one) => one.split(' '));
-  // Without a version, the bug has undone its run.
-  const expected = name === 'plain' ? [...CALLS, 'buggy: reserve 1 -'] : [...CALLS];
+  const expected = CALLS.filter((call) => name !== 'plain' || !call.startsWith('buggy'));
   const found = own(calls).map((words) => words.slice(1, -1).join(' '));
   assert.equal(found.sort(), expected.sort());
   for (const key of ['retrying:', 'running:', 'undoing:']) {
@@ -103,7 +103,10 @@ for (const format of FORMATS)
     await open(1000);
     for (const [name, runs] of Object.entries(before.runs))
       for (const [key, run] of Object.entries(runs))
-        if (key !== 'running') assert.equal(await app.stateOf(name, key), run, `${name} ${key}`);
+        if (key !== 'running') {
+          const expected = run.status === 'running' ? { version: 0, ...run } : run;
+          assert.equal(await app.stateOf(name, key), expected, `${name} ${key}`);
+        }
   });
 
 for (const format of FORMATS)
@@ -115,7 +118,7 @@ for (const format of FORMATS)
         if (store === 'lost') rmSync(join(directory.path, 'data/stores'), { recursive: true });
         // Sleeps, timeouts and backoffs are over, and nothing has expired.
         for (const handler of await open(600_000)) {
-          await finishRuns(workflow.runsOf(app, handler));
+          await finishRuns(handler.name, workflow.runsOf(app, handler));
           assertCalls(handler.name);
         }
       },

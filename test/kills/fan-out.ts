@@ -16,22 +16,24 @@ const first = defineWorkflow({
   },
 });
 
-/** Adds a step before the finished calls. */
+/** Adds a step after the calls. */
 const second = defineWorkflow({
   ...UPLOAD,
   async run({ data }, { key, call, map, step }) {
-    await step('scan', () => note('scan'));
     const embed = (n: number) => call(`embed ${n}`, 'chunks', { type: 'chunk', partitionkey: `${key}/${n}`, data: n });
-    return await map(data as number[], embed, { concurrency: 10 });
+    const results = await map(data as number[], embed, { concurrency: 10 });
+    await step('scan', () => note('scan'));
+    return results;
   },
 });
 
-/** Drops that step, gives new children other keys, and adds a last step. */
+/** Gives new children other keys, and adds a last step. */
 const third = defineWorkflow({
   ...UPLOAD,
   async run({ data }, { key, call, map, step }) {
     const embed = (n: number) => call(`embed ${n}`, 'chunks', { type: 'chunk', partitionkey: `${key}#${n}`, data: n });
     const results = await map(data as number[], embed, { concurrency: 10 });
+    await step('scan', () => note('scan'));
     await step('publish', () => note('publish'));
     return results;
   },

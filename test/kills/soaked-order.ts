@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { defineHandler, fields, NonRetryableError, number, type Plugin } from '../../core/hooks/index.ts';
+import { defineHandler, NonRetryableError, type Plugin } from '../../core/hooks/index.ts';
 import { defineWorkflow, type StepCall } from '../../plugins/workflow/index.ts';
 import { unchecked } from '../support/unchecked.ts';
 
@@ -33,9 +33,9 @@ const order = defineWorkflow({
   name: 'soaked-order',
   startOn: 'placed',
   cancelOn: 'cancelled',
-  options: fields({ version: number({ min: 0, max: 1e6 }) }),
+  version: Number(process.env.ORDER_VERSION ?? 1),
   retry: { delayMs: 20, attempts: 20 },
-  async run({ data }, { key, options, step, sleep, waitFor, emit, call }) {
+  async run({ data }, { key, version, step, sleep, waitFor, emit, call }) {
     const nonces: Record<string, string> = {};
     const work = async (what: string): Promise<void> => {
       const action = async ({ id, attempt }: StepCall): Promise<string> => {
@@ -51,7 +51,7 @@ const order = defineWorkflow({
         undo: (nonce, { id }) => note({ key, what: `undo ${what}`, id, nonce }),
       });
     };
-    for (const group of VERSIONS[options.version % VERSIONS.length] ?? []) await Promise.all(group.map(work));
+    for (const group of VERSIONS[(version - 1) % VERSIONS.length] ?? []) await Promise.all(group.map(work));
     const approval = await waitFor('approved', { timeoutMs: data === 'timeout' ? 300 : 86_400_000 });
     if (approval === undefined) throw new NonRetryableError('not approved in time');
     await sleep('grace', 200);
@@ -66,9 +66,10 @@ const order = defineWorkflow({
 const packing = defineWorkflow({
   name: 'packing',
   startOn: 'pack',
+  retry: { attempts: 1 },
   run: ({ data }, { key, step }) =>
     step('pack', () => {
-      if (data === 'retried' && !existsSync(`fixed-${key}`)) throw new NonRetryableError('not packed');
+      if (data === 'retried' && !existsSync(`fixed-${key}`)) throw new Error('not packed');
       return key;
     }),
 });

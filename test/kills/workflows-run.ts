@@ -4,11 +4,11 @@
  * executed steps then has to agree with what the callers got.
  */
 
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connectRuntime } from 'threadkeeper/client';
-import { retryRun } from 'threadkeeper/workflow';
+import { retryRun, type WorkflowRun } from 'threadkeeper/workflow';
 import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -23,7 +23,6 @@ const CALLERS_MAX = { log: 200, kafka: 800 };
 const REPEATABLE = new Set([408, 429]);
 /** A soak in which no run ends for so long is stuck. */
 const STUCK_MS = 180_000;
-const REMOVED_UNDO = /the undo of step \\?"audit\\?" failed: run no longer reaches/;
 
 export interface WorkflowsOptions {
   readonly runs: number;
@@ -42,7 +41,7 @@ export interface Answer {
 
 export interface WorkflowsReport {
   readonly faults: readonly string[];
-  readonly counts: Readonly<Record<'done' | 'undone' | 'stuck' | 'repeatedSteps', number>>;
+  readonly counts: Readonly<Record<'done' | 'undone' | 'repeatedSteps', number>>;
 }
 
 export async function workflowsRun({ runs, kills, seed, brokers, onKill }: WorkflowsOptions): Promise<WorkflowsReport> {
@@ -68,11 +67,11 @@ export async function workflowsRun({ runs, kills, seed, brokers, onKill }: Workf
   };
   let server: ThreadkeeperProcess | undefined;
   const deploy = async (version: number): Promise<void> => {
-    writeFileSync(
-      join(directory.path, 'threadkeeper.json'),
-      JSON.stringify(configOf(version, [port, uiPort], seed, brokers)),
-    );
-    server = await startThreadkeeper(['threadkeeper.json'], { cwd: directory.path });
+    writeFileSync(join(directory.path, 'threadkeeper.json'), JSON.stringify(configOf([port, uiPort], seed, brokers)));
+    server = await startThreadkeeper(['threadkeeper.json'], {
+      cwd: directory.path,
+      env: { ORDER_VERSION: String(version) },
+    });
   };
   const untilAnswered = (count: number) =>
     untilCount(
@@ -81,22 +80,22 @@ export async function workflowsRun({ runs, kills, seed, brokers, onKill }: Workf
       () => server,
     );
   try {
-    await deploy(0);
+    await deploy(1);
     void inTurn(async ({ key, fate, pauseMs }) => {
       const type = fate === 'cancel' ? 'cancelled' : 'approved';
       const second = fate === 'timeout' ? null : delay(pauseMs).then(() => post(key, type));
       const checked = second?.then(({ status, body }) => {
         if (status >= 400) process.stderr.write(`${key}: event ${type} got ${status} ${body}\n`);
       });
-      const [first] = await Promise.all([post(key, 'placed', fate), checked]);
-      const run = { key, seed, uiPort, directory: directory.path };
-      answers.set(key, await retryIfNotPacked(first, run, () => post(key, 'placed', fate)));
+      const retried = fate === 'retried' && retryPacking(key, { uiPort, directory: directory.path }, stop.signal);
+      const [answer] = await Promise.all([post(key, 'placed', fate), checked, retried]);
+      answers.set(key, answer);
     });
     for (let kill = 1; kill <= kills; kill += 1) {
       await untilAnswered(((kill - 0.5) * runs) / (kills + 1));
       await delay(random() * 100);
       await server?.kill9();
-      await deploy(kill);
+      await deploy(kill + 1);
       onKill?.(answers.size);
     }
     await untilAnswered(runs);
@@ -128,30 +127,30 @@ export async function untilCount(
   }
 }
 
-/** Fixes the cause of the child's failure, and retries its parent until a call gets through. */
-async function retryIfNotPacked(
-  first: Answer,
-  { key, seed, uiPort, directory }: { key: string; seed: number; uiPort: number; directory: string },
-  ask: () => Promise<Answer>,
-): Promise<Answer> {
-  if (!first.body.includes('not packed') || REMOVED_UNDO.test(first.body)) return first;
-  writeFileSync(join(directory, `fixed-${key}`), '');
-  appendFileSync(join(directory, 'ledger'), `${JSON.stringify({ key, what: 'retry', id: '' })}\n`);
-  for (;;) {
-    const isSent = await connectRuntime(`http://127.0.0.1:${uiPort}`)
-      .then((remote) => retryRun(remote, `orders-${seed}`, key).finally(() => remote.close()))
-      .then(
-        () => true,
-        () => false,
-      );
-    const answer = await ask();
-    if (isSent || answer.body !== first.body) return answer;
-  }
+/** Waits until the child is held, fixes the cause, and retries it. A kill may interrupt any call. */
+async function retryPacking(
+  key: string,
+  { uiPort, directory }: { uiPort: number; directory: string },
+  signal: AbortSignal,
+): Promise<void> {
+  const isDone = async (): Promise<boolean> => {
+    const remote = await connectRuntime(`http://127.0.0.1:${uiPort}`);
+    try {
+      const { status } = (await remote.stateOf<WorkflowRun>('packing', key)) ?? {};
+      if (status !== 'held') return status === 'done';
+      writeFileSync(join(directory, `fixed-${key}`), '');
+      await retryRun(remote, 'packing', key);
+      return false;
+    } finally {
+      await remote.close();
+    }
+  };
+  while (!signal.aborted && !(await isDone().catch(() => false))) await delay(250);
 }
 
-function configOf(version: number, [port, uiPort]: number[], seed: number, brokers: string | undefined) {
+function configOf([port, uiPort]: number[], seed: number, brokers: string | undefined) {
   const generator = { use: 'http', options: { port, reply: true, replyTimeoutMs: 5000 } };
-  const handler = { use: 'soaked-order', options: { version }, threads: 2, deadLetter: { topic: 'letters' } };
+  const handler = { use: 'soaked-order', threads: 2, deadLetter: { topic: 'letters' } };
   return {
     ensemble: { clientPort: 0, replicas: 1, dataDir: 'data', ui: { port: uiPort } },
     plugins: [new URL('./soaked-order.js', import.meta.url).href],
@@ -202,13 +201,10 @@ export function verdictOf(
     const line: LedgerLine = JSON.parse(text);
     byKey.set(line.key, [...(byKey.get(line.key) ?? []), line]);
   }
-  const counts = { done: 0, undone: 0, stuck: 0, repeatedSteps: 0 };
+  const counts = { done: 0, undone: 0, repeatedSteps: 0 };
   const faults = orders.flatMap(({ key, fate }) => {
-    const [all, answer = { status: 0, body: '' }] = [byKey.get(key) ?? [], answers.get(key)];
-    const retryAt = all.findIndex(({ what }) => what === 'retry');
-    const [before, lines] = [all.slice(0, Math.max(0, retryAt)), all.slice(retryAt + 1)];
-    const last = retryAt < 0 ? fate : 'done';
-    const ending = answer.status === 200 ? 'done' : REMOVED_UNDO.test(answer.body) ? 'stuck' : 'undone';
+    const [lines, answer = { status: 0, body: '' }] = [byKey.get(key) ?? [], answers.get(key)];
+    const ending = answer.status === 200 ? 'done' : 'undone';
     const steps = lines.filter(({ what }) => isStep(what));
     counts[ending] += 1;
     counts.repeatedSteps += steps.length - new Set(steps.map(({ what }) => what)).size;
@@ -217,13 +213,11 @@ export function verdictOf(
       cancel: /was cancelled/,
       timeout: /not approved/,
       refused: /refused/,
-      retried: /not packed/,
-    }[last];
+      retried: /"ship"/,
+    }[fate];
     const found = [...stepFaults(lines), ...endFaults(lines, ending, answer)];
-    found.push(...stepFaults(before), ...endFaults(before, 'undone', answer));
-    if (steps.some(({ id }) => before.some((line) => line.id === id)))
-      found.push('has reused the id of an undone step');
-    if (!expected.test(answer.body) || (last === 'done') !== (ending === 'done')) found.push(`should end as ${fate}`);
+    if (!expected.test(answer.body) || (fate === 'done' || fate === 'retried') !== (ending === 'done'))
+      found.push(`should end as ${fate}`);
     return found.map((fault) => `${key} ${fault}: ${answer.body} after ${lines.map(({ what }) => what).join(', ')}`);
   });
   return { faults, counts };
@@ -257,6 +251,5 @@ function* endFaults(lines: readonly LedgerLine[], ending: string, { body }: Answ
   }
   if (last.has('shipped') !== (ending === 'done')) yield 'has the wrong emitted events';
   const letter = last.get('letters')?.text;
-  if (ending === 'stuck' ? !REMOVED_UNDO.test(letter ?? '') : letter !== undefined)
-    yield `has the dead letter ${letter}`;
+  if (letter !== undefined) yield `has the dead letter ${letter}`;
 }

@@ -49,7 +49,7 @@ t('the page loads, publishes and shows the event at an address without a final s
   assert.is(new URL(page.url()).pathname, '/admin/jobs');
 });
 
-t('it lists a failed run, and retries it', async () => {
+t('it lists a held run, and retries it', async () => {
   await placeOrders(app, { tea: 'carrier' });
   const page = await looking.at(`http://127.0.0.1:${(server.address() as AddressInfo).port}/admin/jobs#/runs`);
   carrier.isUp = true;

@@ -10,11 +10,10 @@ const DAY_MS = 86_400_000;
 
 export type Course = 'done' | 'approval' | 'preorder' | 'carrier' | 'refused' | 'stuck';
 
-/** Orders of the course `carrier` fail until `carrier.isUp`. With `stuck`, their undo fails too. */
-export function orderRuns(options: { readonly version?: number } = {}) {
+/** Orders of the course `carrier` are held until `carrier.isUp`. With `stuck`, they fail, and their undo holds them. */
+export function orderRuns() {
   const carrier = { isUp: false, shipped: [] as string[] };
   const handler = defineWorkflow({
-    ...options,
     name: 'order',
     startOn: 'placed',
     cancelOn: 'cancelled',
@@ -29,9 +28,10 @@ export function orderRuns(options: { readonly version?: number } = {}) {
       });
       if (data === 'approval') await waitFor('approved', { timeoutMs: DAY_MS });
       if (data === 'preorder') await sleep('release day', 7 * DAY_MS);
+      if (data === 'stuck') throw new NonRetryableError('it is sold out');
       await step('ship', () => {
         const cause = Object.assign(new Error('its gateway hung up'), { code: 'ECONNRESET' });
-        if ((data === 'carrier' || data === 'stuck') && !carrier.isUp)
+        if (data === 'carrier' && !carrier.isUp)
           throw Object.assign(new Error('the carrier responded with 502', { cause }), { code: 14 });
         carrier.shipped.push(key);
       });
@@ -40,7 +40,7 @@ export function orderRuns(options: { readonly version?: number } = {}) {
   return { carrier, pipeline: { name: 'orders', topic: 'orders', handler } };
 }
 
-/** Resolves once each run has ended, sleeps, or waits for its event or a redrive. */
+/** Resolves once each run has ended, is held, sleeps, or waits for its event. */
 export async function placeOrders(
   runtime: Pick<Runtime, 'publish' | 'states'>,
   orders: Readonly<Record<string, Course>>,
@@ -50,13 +50,13 @@ export async function placeOrders(
   await eventually(async () => {
     const runs = await collect(runtime.states('orders', { raw: true }));
     const settled = runs.filter(
-      ({ labels = {} }) => labels.status !== 'running' || /^(waitFor|sleep|a redrive)/.test(labels.waitsFor ?? ''),
+      ({ labels = {} }) => labels.status !== 'running' || /^(waitFor|sleep)/.test(labels.waitsFor ?? ''),
     );
     return settled.filter(({ key }) => key in orders).length === events.length;
   });
 }
 
-/** Trips with a `version`. Each calls a payment, and is then held until `airline.isUp`. */
+/** Each trip calls a payment, and is then held until `airline.isUp`. */
 export function tripRuns() {
   const airline = { isUp: false, refunded: [] as string[] };
   const payment = defineWorkflow({

@@ -1,4 +1,4 @@
-/** The list of runs in a real browser, and the way from the page's health to a failed run. */
+/** The list of runs in a real browser, and the way from the page's health to a held run. */
 
 import { assert } from '../support/suite.ts';
 import { assertAccessible, browserSuite, confirm, type Served, servePage } from './browser.ts';
@@ -29,8 +29,8 @@ t.after(async () => {
 });
 
 t('you can sort the runs of a phase by key, in both directions', async () => {
-  const page = await looking.at(`${served.address}#/runs?phase=failed`);
-  for (const [order, first] of Object.entries({ 'By key': 'eu/2', 'By key, descending': 'uk/2' })) {
+  const page = await looking.at(`${served.address}#/runs?phase=held`);
+  for (const [order, first] of Object.entries({ 'By key': 'eu/2', 'By key, descending': 'uk/1' })) {
     await page.getByLabel('Sort').selectOption(order);
     await page.getByRole('row').nth(1).getByRole('link', { name: first }).waitFor();
   }
@@ -49,13 +49,13 @@ t('runs are counted, paged and filtered, and you can retry one', async () => {
   await page.getByRole('button', { name: 'Next' }).click();
   await link('uk/2').waitFor({ state: 'detached' });
   assert.is(await page.getByRole('row', { name: 'us/' }).count(), 4);
-  await link('Failed 3').click();
+  await link('Held 2').click();
   await link('uk/1').waitFor();
   await page.getByLabel('Key starts with').fill('eu/');
   await link('uk/1').waitFor({ state: 'detached' });
   await link('eu/2').click();
   await page.goBack();
-  await link('Failed 1').waitFor();
+  await link('Held 1').waitFor();
   carrier.isUp = true;
   await confirm(page, 'Retry');
   await link('Done 1').waitFor();
@@ -63,13 +63,12 @@ t('runs are counted, paged and filtered, and you can retry one', async () => {
   await page.context().close();
 });
 
-t("the page's health leads to a failed run, whose timeline has its steps", async () => {
+t("the page's health leads to a held run, whose timeline has its steps", async () => {
   const page = await looking.at(served.address);
   await page.getByRole('link', { name: 'Show these runs' }).click();
   await page.getByRole('row', { name: 'responded with 502' }).getByRole('link', { name: 'uk/1' }).click();
   const changes = page.getByRole('region', { name: 'Timeline' }).locator('.changes li');
-  for (const hasText of [/^invoiceDone/, /^shipFailed.*502/, /^reserveUndone/, /Run failed/])
-    await changes.filter({ hasText }).first().waitFor();
+  for (const hasText of [/^invoiceDone/, /^ship.*502/, /Run held/]) await changes.filter({ hasText }).first().waitFor();
   assert.is(await page.locator('.entry:has(.changes .problem) .dot.good').count(), 0);
   const steps = await page.getByRole('list', { name: 'Steps' }).textContent();
   assert.match(steps ?? '', /502 \(code 14\)Caused by: its gateway hung up \(code ECONNRESET\)/);

@@ -56,7 +56,7 @@ async function serve(config: object) {
 
 async function saveRuns(): Promise<void> {
   // With a version, as the guides advise. A failed run is then final, and has no button to retry it.
-  const { pipeline } = orderRuns({ version: 1 });
+  const { pipeline } = orderRuns();
   const { runtime: orders, served } = await serve({ propagator: 'log', pipelines: [pipeline] });
   try {
     for (let at = 0; at < 48; at += 1)

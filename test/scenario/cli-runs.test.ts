@@ -2,7 +2,6 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, fields } from '../../core/hooks/index.ts';
-import { propertiesOf } from '../../core/kit/properties.ts';
 import { defineJob, defineWorkflow, retryRun, runsOf } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { ask } from '../../runtime/cli/base/asking.ts';
@@ -74,13 +73,13 @@ t.after(async () => {
 });
 
 t('counts and lists runs, with what they wait for and why they failed', async () => {
-  assert.equal(await json('runs count orders'), { failed: 104, running: 1 });
-  assert.match(await output('runs count orders --prefix eu/'), /failed +3\nrunning +1/);
+  assert.equal(await json('runs count orders'), { failed: 1, held: 103, running: 1 });
+  assert.match(await output('runs count orders --prefix eu/'), /failed +1\nheld +2\nrunning +1/);
   assert.match(await output('runs list orders --status running'), /error\neu\/1 +running .*"approved" +-\s*$/);
-  const { stdout, stderr } = await type('runs list orders --status failed --after eu/2 --limit 1');
-  assert.match(stdout, /error\neu\/3 +failed .*502\s*$/);
+  const { stdout, stderr } = await type('runs list orders --status held --after eu/2 --limit 1');
+  assert.match(stdout, /error\neu\/3 +held .*502\s*$/);
   assert.match(stderr, '--after "eu/3"');
-  assert.match(await output('timeline eu/2'), /task invoice .*invoice done.*reserve undo done.*run: failed/s);
+  assert.match(await output('timeline eu/2'), /task invoice .*invoice done.*run: held/s);
   assert.match(await output('timeline eu/2'), '502, code 14, caused by: its gateway hung up, code ECONNRESET');
 });
 
@@ -89,17 +88,17 @@ t('lists a phase in both directions, and reads only the runs that it prints, and
     (await json(`runs list orders ${flags}`)).map(({ key }: { key: string }) => key);
   const { runs } = await reads.during(async () => {
     assert.equal(await keysOf('--phase suspended'), ['eu/1']);
-    assert.equal(await keysOf('--phase failed --reverse --limit 2'), ['us/99', 'us/98']);
+    assert.equal(await keysOf('--phase held --reverse --limit 2'), ['us/99', 'us/98']);
     assert.equal(await keysOf('--reverse --after eu/3'), ['eu/2', 'eu/1']);
   });
   assert.is(runs, 1 + 3 + 2);
 });
 
-t('all failed runs count in the status and the metrics, and those that were not refused need attention', async () => {
+t('a refused run counts as failed in the status and the metrics, and only held ones need attention', async () => {
   const { failedKeys, problemKeys } = await app.statusOf('orders');
-  assert.equal([failedKeys, problemKeys], [104, 103]);
+  assert.equal([failedKeys, problemKeys], [1, 103]);
   const metrics = async () => await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
-  await eventually(async () => /pipeline_failed_keys\{.*\} 104/.test(await metrics()));
+  await eventually(async () => /pipeline_failed_keys\{.*\} 1\n/.test(await metrics()));
 });
 
 t('says why it retries nothing', async () => {
@@ -107,8 +106,8 @@ t('says why it retries nothing', async () => {
   await app.pause('orders');
   for (const [line, code, message] of [
     ['orders', 2, '--key, --prefix or --all'],
-    ['orders --key eu/1', 1, 'has no failed run'],
-    ['orders --key eu/', 1, 'has no failed run'],
+    ['orders --key eu/1', 1, 'has no failed job, no held run'],
+    ['orders --key eu/', 1, 'has no failed job, no held run'],
     ['orders --all', 1, 'resume it first'],
     ['carts --all', 1, 'not a workflow'],
   ] as const) {
@@ -119,17 +118,15 @@ t('says why it retries nothing', async () => {
   await app.resume('orders');
 });
 
-t('retries one run, those of a prefix, and all, also one without labels as data format 6 has left it', async () => {
+t('retries one run, those of a prefix, and all, but no failed one', async () => {
   carrier.isUp = true;
   assert.match(await output('runs retry orders --key eu/2'), 'retried 1 run of orders');
   assert.is((await json('runs retry orders --prefix us/')).retried, 101);
-  const state = await app.stateOf('orders', 'eu/3');
-  await app.setState('orders', 'old', { state }, { raw: true });
-  assert.equal(await json('runs count orders --prefix old'), { failed: 1 });
-  assert.is((await json('runs retry orders --all')).retried, 3);
+  assert.is((await json('runs retry orders --all')).retried, 1);
   await eventually(async () => (await app.countStates('orders', { by: 'status' })).running === 1);
-  assert.equal(await json('runs count orders'), { done: 104, failed: 1, running: 1 });
-  assert.is(carrier.shipped.length, 104);
+  assert.equal(await json('runs count orders'), { done: 103, failed: 1, running: 1 });
+  assert.is(carrier.shipped.length, 103);
+  assert.match((await type('runs retry orders --key eu/4')).stderr, 'failed run is final: start a new one');
 });
 
 /** Copies a run as data format 6 has stored it. */
@@ -137,16 +134,20 @@ async function copyAsOld(from: string, to: string): Promise<void> {
   await app.setState('orders', to, { state: await app.stateOf('orders', from) }, { raw: true });
 }
 
-t('retries a run that waits for a redrive, also of data format 6, and leaves no dead letter', async () => {
+t('retries a run that its undo has stopped, also one of data format 6', async () => {
   carrier.isUp = false;
   await placeOrders(app, { 'stuck/new': 'stuck' });
-  await eventually(async () => (await app.deadLetters('orders')).length === 1);
-  await copyAsOld('stuck/new', 'stuck/old');
-  assert.match(await output('runs list orders --prefix stuck/old'), /a redrive .*the warehouse is closed/);
+  const shown = JSON.stringify({
+    ...(await app.stateOf<object>('orders', 'stuck/new')),
+    status: 'running',
+    version: undefined,
+  });
+  const state = JSON.parse(shown.replace('"undo":{"status":"failed"', '"undo":{"status":"stuck"'));
+  await app.setState('orders', 'stuck/old', { state }, { raw: true });
+  assert.match(await output('runs list orders --prefix stuck/old'), /held .*the warehouse is closed/);
   carrier.isUp = true;
   for (const key of ['stuck/new', 'stuck/old']) await output(`runs retry orders --key ${key}`);
-  await eventually(async () => (await json('runs count orders --prefix stuck/')).done === 2);
-  assert.equal(await app.deadLetters('orders'), []);
+  await eventually(async () => (await json('runs count orders --prefix stuck/')).failed === 2);
 });
 
 t('runs of data format 6 say what they wait for, and count in the status after an upgrade', async () => {
@@ -166,54 +167,6 @@ t('--problems leaves out the runs that have refused their work', async () => {
   await placeOrders(app, { 'uk/1': 'carrier', 'uk/2': 'refused' });
   assert.match(await output('runs list orders --prefix uk/ --problems'), /error\nuk\/1 .*502\s*$/);
   assert.is((await json('runs retry orders --prefix uk/ --problems')).retried, 1);
-});
-
-async function placeStuck(...keys: string[]): Promise<void> {
-  carrier.isUp = false;
-  await placeOrders(app, Object.fromEntries(keys.map((key) => [key, 'stuck'] as const)));
-  await eventually(async () => (await app.deadLetters('orders')).length === keys.length);
-  carrier.isUp = true;
-}
-
-t('--problems also retries the runs that wait for a redrive, and discards only their dead letters', async () => {
-  await placeStuck('ch/1', 'ch/2', 'ch/3', 'at/1');
-  assert.is((await json('runs retry orders --prefix ch/ --problems')).retried, 3);
-  await eventually(async () => (await json('runs count orders --prefix ch/')).done === 3);
-  assert.is((await app.deadLetters('orders')).length, 1);
-  await app.redrive('orders');
-  await eventually(async () => (await json('runs count orders --prefix at/')).failed === 1);
-});
-
-t('a retry counts the stuck runs that it leaves out, and does not rewind one that you have cancelled', async () => {
-  await placeStuck('it/1');
-  assert.match((await type('runs retry orders --prefix it/')).stderr, /1 run waits for a redrive.*--problems/);
-  assert.is((await json('runs cancel orders --prefix it/ --yes')).cancelled, 1);
-  await eventually(async () => propertiesOf(await app.stateOf('orders', 'it/1')).undoing === 'cancelled');
-  await output('runs retry orders --prefix it/ --problems');
-  await eventually(async () => (await json('runs count orders --prefix it/')).cancelled === 1);
-  assert.equal(await app.deadLetters('orders'), []);
-});
-
-t('a cancel keeps a failed run without a version from being retried, also one of data format 6', async () => {
-  carrier.isUp = false;
-  await placeOrders(app, { 'es/1': 'carrier', 'es/2': 'carrier' });
-  await copyAsOld('es/2', 'es/2-old');
-  assert.is((await json('runs cancel orders --key es/1')).cancelled, 1);
-  assert.is((await json('runs cancel orders --prefix es/2 --yes')).cancelled, 2);
-  await eventually(async () => (await json('runs count orders --prefix es/')).cancelled === 3);
-  assert.is((await json('runs retry orders --prefix es/')).retried, 0);
-});
-
-t('a retry succeeds during a redrive, although it cannot discard its dead letter', async () => {
-  await placeStuck('fr/1', 'fr/2', 'no/1');
-  const ending = new AbortController();
-  const slow = app.pipelines.redrive({ pipeline: 'orders', perSecond: 0.001, signal: ending.signal }).catch(String);
-  await eventually(async () => (await app.deadLetters('orders')).length === 2);
-  const [letter] = await app.deadLetters('orders');
-  const retry = output(`runs retry orders --key ${propertiesOf(letter?.event).partitionkey}`);
-  assert.match(await retry.finally(() => ending.abort()), 'retried 1 run');
-  assert.is((await app.deadLetters('orders')).length, 2);
-  await slow;
 });
 
 t('held runs show with their cause and stack, and you can cancel or retry them', async () => {

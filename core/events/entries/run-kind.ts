@@ -20,9 +20,12 @@ export interface RunKind {
   readonly name: string;
   readonly startRules: StartRules;
   readonly expiry: RunExpiry;
-  /** For the findings: whether its long timeout is ours and not the user's, and whether its failed runs are final. */
+  /** For the findings: whether its long timeout is ours and not the user's. */
   readonly hasDefaultTimeout?: boolean;
-  readonly isVersioned?: boolean;
+  /** Whether a workflow's definition leaves `version` at its default. */
+  readonly hasDefaultVersion?: boolean;
+  /** A stored run with these labels needs a turn, which gives it others. */
+  readonly outdatedLabels?: Readonly<Record<string, string>>;
   /** Null if the task calls none of the user's code. */
   describeTask(name: string, data: unknown): AttemptName | null;
   /** How messages name a task, such as `step "ship" of run "tea"`. */

@@ -42,7 +42,7 @@ export function noRuns(): PhaseCounts {
 
 /** The commands that a run takes now. */
 export interface RunActions {
-  /** True for a run that is held, in a backoff or waits for a redrive, for a failed job, and for a failed run without a `version`. */
+  /** True for a run that is held or in a backoff, and for a failed job. */
   readonly canRetry: boolean;
   readonly canCancel: boolean;
   /** It is open, and may be in its undo already. */

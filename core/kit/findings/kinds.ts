@@ -31,7 +31,7 @@ export const ADVICE = {
   slowConsumer: 'Raise the `concurrency` of `consume`, or run it in more processes.',
   longCalls: 'Its calls take unusually long, but are within their `timeoutMs`. If they hang, restart the process.',
   failedRuns: `${LIST_FAILED} Fix the cause, and run \`threadkeeper events runs retry PIPELINE --phase failed\`.`,
-  failedVersionedRuns: `${LIST_FAILED} Fix the cause, and start new runs with new keys. A failed run with a \`version\` is final.`,
+  failedVersionedRuns: `${LIST_FAILED} Fix the cause, and start new runs with new keys. A workflow's failed run is final.`,
   deadLetters: REDRIVE,
   timedDeadLetters: `${REDRIVE} A window that has closed discards a redriven event as late: count it with \`threadkeeper events reprocess PIPELINE --count-late\`.`,
   heldDeploy:
@@ -294,7 +294,7 @@ export const FINDING_KINDS = {
     level: 'warn',
     label: 'Recent failures',
     means: "Jobs or runs have failed for good in the last 15 minutes. A run that fails on purpose doesn't count.",
-    advice: `${ADVICE.failedRuns} A failed run with a \`version\` is final, so start a new one.`,
+    advice: `${ADVICE.failedRuns} A workflow's failed run is final, so start a new one.`,
   },
   retrying: {
     level: 'warn',

@@ -6,7 +6,6 @@ import { pack } from '@/lib/warehouse';
 
 export const order = defineWorkflow({
   name: 'order',
-  version: 1,
   input: z.object({ item: z.string() }),
   async run({ data }, { step, sleep, waitFor, race }) {
     const parcel = await step('pack', () => pack(data.item));

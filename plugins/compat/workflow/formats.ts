@@ -12,6 +12,7 @@ import { labelsOf } from '../../workflow/stored/labels.ts';
 import type { StoredStep } from '../../workflow/stored/records.ts';
 import { Run } from '../../workflow/stored/run.ts';
 import type { OldStep } from '../runs/old-records.ts';
+import { currentHead } from './unversioned.ts';
 
 /** A key's state in any format. */
 export type StoredState = RunHead | WorkflowRun;
@@ -36,12 +37,12 @@ export async function loadRun(state: StoredState, entries: Entries): Promise<Run
 
 /** @returns undefined if the key's state is not a run */
 export function withHead({ state, labels, entries }: ViewedKey): KeyWithHead | undefined {
-  if (isHead(state)) return { head: state, labels, entries };
+  if (isHead(state)) return { head: currentHead(state), labels, entries };
   if (!isWholeRun(state)) return undefined;
   const run = upgrade(state);
   const converted = run.takeChanges().entries;
   const get = <Value>(name: string) => converted[name] as Value | undefined;
-  return { head: run.head, labels: { ...labelsOf(run), ...labels }, entries: { get } };
+  return { head: currentHead(run.head), labels: { ...labelsOf(run), ...labels }, entries: { get } };
 }
 
 /** The steps of a whole run keep the ids that they were started with. @param state  what the edit replaces */
@@ -67,6 +68,6 @@ export function isPendingEmit({ kind, record }: { kind?: unknown; record?: Store
 }
 
 /** Data format 6 ran steps without tasks, so nothing shows whether such a step has begun. */
-export function mayRunWithoutTask(run: Run, { hasRawId, hasLost }: StoredStep & OldStep): boolean {
-  return hasRawId === true && !run.rules.holdsErrors && !hasLost;
+export function mayRunWithoutTask({ hasRawId, hasLost, heldIn }: StoredStep & OldStep): boolean {
+  return hasRawId === true && heldIn === undefined && !hasLost;
 }

@@ -18,7 +18,8 @@ import { verdictOn } from './verdict.ts';
 const KEYS_MAX = 20;
 /** The name of a step may have its run's key in it, and each run then has a reason of its own. */
 const REASONS_MAX = 100;
-const NO_VERSION = 'the run has no version, so its steps are never compared with the code';
+const NO_VERSION =
+  'the run began without a version, and its steps are compared with the code only once it has continued';
 const TOO_BUSY = 'the run kept changing while it was read: check again, or pause its steps first';
 const NO_RUNS: CheckReport = { checked: 0, misfits: [], changedMatches: [], unchecked: [] };
 

@@ -3,26 +3,13 @@
 import { RequestError } from '../../../core/hooks/index.ts';
 import type { RunHost } from '../../../core/hooks/run-host.ts';
 import { type Cancel, type Command, type Conditions, isLater } from '../../runs/commands.ts';
-import { hasEnded, labelOf } from '../../runs/run-state.ts';
-import { continueAfterLetter } from '../old-rules/dead-letter.ts';
-import { beginRewind } from '../old-rules/rewind.ts';
-import type { RunHead } from '../stored/head.ts';
-import type { Rewind } from '../stored/phases.ts';
+import { labelOf } from '../../runs/run-state.ts';
 import { taskNameOf } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
-import {
-  beginCancel,
-  cancelEnding,
-  countRetry,
-  requestRewind,
-  skipUndos,
-  withdrawRewind,
-} from '../stored/transitions.ts';
+import { beginCancel, cancelEnding, countRetry, skipUndos } from '../stored/transitions.ts';
 import { renumber } from './renumber.ts';
 import { stopAfter } from './stop.ts';
 import type { Turn } from './turn.ts';
-
-const CANCEL_ACTIONS = { cancel: cancelOpenRun, cancelEnding: cancelEndingRun } as const;
 
 /** @returns whether it has changed anything */
 export async function obey(turn: Turn, command: Command): Promise<boolean> {
@@ -62,9 +49,9 @@ function cancel(turn: Turn, command: Cancel): boolean {
   const action = skipsUndo ? run.row.skipUndo : run.row.cancel;
   const why = skipsUndo ? `${command.why} without undo` : command.why;
   abortMarkedSteps(turn);
-  withdrawRewind(head);
   if (action === null) return false;
-  CANCEL_ACTIONS[action](turn, why);
+  if (action === 'cancel') cancelOpenRun(turn, why);
+  else cancelEnding(head, why);
   if (skipsUndo) skipUndos(head);
   return true;
 }
@@ -74,11 +61,6 @@ export function cancelOpenRun({ run, cached }: Turn, why: string): void {
   if (run.head.stuck) cached.replay = null;
   if (run.result?.nextRound !== undefined) run.setResult(undefined);
   beginCancel(run.head, why, run.pending.size);
-}
-
-function cancelEndingRun(turn: Turn, why: string): void {
-  cancelEnding(turn.run.head, why);
-  if (hasEnded(turn.run.head)) turn.answer();
 }
 
 /** Aborts the running steps that have `abortOnCancel`. */
@@ -92,41 +74,18 @@ function abortMarkedSteps(turn: Turn): void {
 
 async function retry(turn: Turn, { version, ends }: Conditions): Promise<boolean> {
   if (version === undefined) return release(turn);
-  if (!takesVersion(turn.run.head, version)) return false;
+  if (!Number.isSafeInteger(version) || version < 1) return false;
   const isRenumbered = await renumber(turn.cached, version, ends === undefined ? 'key' : 'selection');
   return release(turn) || isRenumbered;
 }
 
-function release(turn: Turn): boolean {
-  const { head, row } = turn.run;
-  const takesRetry = row.retry !== null || head.held !== undefined;
-  if (!takesRetry && head.stuck === undefined) return false;
-  if (takesRetry) applyRetry(turn, row.retry);
-  else continueAfterLetter(turn.cached);
-  return true;
-}
-
-function takesVersion(head: RunHead, version: number): boolean {
-  // The records of a run without a version have followed other rules.
-  if (head.version === undefined) return false;
-  return Number.isSafeInteger(version) && version >= 1;
-}
-
-/** Releases all that is held. Only a run without a `version` has a rewind, and so continues after a failure. */
-export function applyRetry(turn: Turn, rewind: Rewind): void {
-  const { run } = turn;
-  if (run.head.stuck || run.held.size > 0) releaseAll(turn);
-  if (rewind === 'rewindLater') requestRewind(run.head);
-  if (rewind === 'rewind') {
-    beginRewind(run, turn.warn);
-    releaseAll(turn);
-  }
-}
-
-function releaseAll({ run, cached }: Turn): void {
+/** Releases all that is held. @returns whether anything was */
+export function release({ run, cached }: Turn): boolean {
+  if (run.whyHeld === undefined) return false;
   countRetry(run.head);
   run.held.clear();
   cached.startOver();
+  return true;
 }
 
 function meetsConditions({ head, phase, pending }: Run, { status, step }: Conditions): boolean {

@@ -4,14 +4,13 @@ import { messageOf, propertiesOf, recordOf, stackOf, UsageError } from '../../ru
 import { labelOf } from '../../runs/run-state.ts';
 import { asStored, check } from '../../runs/values.ts';
 import { StepError } from '../context.ts';
-import { deployFault } from '../old-rules/error-classes.ts';
-import { withoutLosers } from '../old-rules/lost-waits.ts';
-import { findSwallowedEvent } from '../old-rules/swallowed-events.ts';
+import { withoutLosers } from '../promise-race/lost-waits.ts';
+import { findSwallowedEvent } from '../promise-race/swallowed-events.ts';
 import { allowFix } from '../replay/plain-awaits.ts';
 import { recordEmits, recordShown } from '../replay/record.ts';
 import type { Replay, Request } from '../replay/replay.ts';
 import { hasReturnedMarker, NOT_RETURNED } from '../steps/continue-as-new.ts';
-import { isDeclared, UnsupportedError } from '../steps/step-error.ts';
+import { isDeclared } from '../steps/step-error.ts';
 import { andMore } from '../stored/labels.ts';
 import type { NextRound } from '../stored/records.ts';
 import { beginFailure, beginReturn, endRound, noteSwallowedEvent } from '../stored/transitions.ts';
@@ -21,13 +20,12 @@ import type { Turn } from './turn.ts';
 const NAMED_MAX = 5;
 
 export async function conclude(turn: Turn, replay: Replay): Promise<void> {
-  const { head, rules } = turn.run;
+  const { head } = turn.run;
   const { returned } = replay;
   if (!replay.isRepeating) recordShown(replay);
   allowFix(replay);
   // These holds come before anything is recorded, so the fix is free to take another path from here.
-  if (rules.holdsErrors) holdIfInDoubt(turn, replay);
-  else if (returned === null) holdIfDeployIsAtFault(turn, replay);
+  holdIfInDoubt(turn, replay);
   if (head.stuck) return;
   if (replay.nextRound !== null) return await concludeRound(turn, replay);
   if (returned !== null) beginReturn(head);
@@ -62,17 +60,11 @@ function holdIfInDoubt(turn: Turn, replay: Replay): void {
   turn.hold(swallowed);
 }
 
-function holdIfDeployIsAtFault(turn: Turn, replay: Replay): void {
-  const why = deployFault(replay, replay.error);
-  if (why !== undefined) turn.hold(replay.error, { why });
-}
-
 function onError(turn: Turn, error: unknown): void {
-  const { head, rules } = turn.run;
-  const HoldingError = rules.holdsErrors ? UsageError : UnsupportedError;
-  if (head.hasReturned || head.hasEndedRound || error instanceof HoldingError) return turn.hold(error);
+  const { head } = turn.run;
+  if (head.hasReturned || head.hasEndedRound || error instanceof UsageError) return turn.hold(error);
   const step = error instanceof StepError ? error.step : undefined;
-  const isOnPurpose = step === undefined && propertiesOf(error).retryable === false && !(error instanceof UsageError);
+  const isOnPurpose = step === undefined && propertiesOf(error).retryable === false;
   beginFailure(head, {
     error: messageOf(error),
     stack: stackOf(error),

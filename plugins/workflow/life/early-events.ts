@@ -52,8 +52,7 @@ function refuseEvent({ run, cached }: Turn, early: StoredEvent, max: Limits): ne
 function reportKept(turn: Turn, event: CloudEvent): void {
   const { run, workflow, warn } = turn;
   const type = JSON.stringify(event.type);
-  if (run.row.retry !== null) warn(`kept ${type}`, `event ${type} is kept for a retry: the run has failed`);
-  else if (run.row.event === 'ignore' && run.head.waitingChildren !== undefined && !carriesStart(event, workflow))
+  if (run.row.event === 'ignore' && run.head.waitingChildren !== undefined && !carriesStart(event, workflow))
     warn(`kept ${type}`, `event ${type} is kept only for a child that has asked for this key: the run has ended`);
   reportStrayCall(turn, event);
   if (event.type === workflow.cancelOn)

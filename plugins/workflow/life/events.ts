@@ -95,8 +95,7 @@ async function answerForReplaced(turn: Turn, call: HandlerCall): Promise<boolean
 
 async function continueAfter(turn: Turn, { type }: CloudEvent): Promise<void> {
   const { head } = turn.run;
-  const hasRejectedCallers = head.stuck?.hasLetter && head.stuck.rejectsCallers;
-  if (hasEnded(head) || hasRejectedCallers) {
+  if (hasEnded(head)) {
     if (type === turn.workflow.startOn) turn.answer();
     return;
   }

@@ -10,7 +10,6 @@ import { cancelChild } from '../steps/send.ts';
 import { undoesSteps } from '../stored/phases.ts';
 import type { StoredStep } from '../stored/records.ts';
 import { confirmCancel, endRound, endRun, withdrawCancel } from '../stored/transitions.ts';
-import { applyRetry } from './commands.ts';
 import { conclude, dropForgotten } from './conclude.ts';
 import { forgetAfter } from './expiry.ts';
 import { awaitsOnFailure } from './on-failure.ts';
@@ -104,15 +103,9 @@ async function undoSteps(turn: Turn): Promise<boolean> {
 
 async function end(turn: Turn): Promise<void> {
   const { head, nowMs, early } = turn.run;
-  const isRewound = head.undoing !== undefined && head.retry === 'requested';
-  const isSettled = isRewound || early.size === 0 || (await settleUnread(turn));
+  const isSettled = early.size === 0 || (await settleUnread(turn));
   if (!isSettled) return;
   endRun(head, nowMs);
-  if (isRewound) {
-    applyRetry(turn, 'rewind');
-    turn.wakeBy(nowMs);
-    return;
-  }
   reportUnread(turn);
   turn.timers.forget = forgetAfter(turn.workflow.keepMs);
   turn.answer();

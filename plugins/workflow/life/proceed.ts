@@ -8,7 +8,6 @@
  * Each of them stops when the commit is full, and the timer `continue` then brings the next turn.
  */
 
-import { resetSteps } from '../old-rules/rewind.ts';
 import { stopChild } from '../steps/child.ts';
 import type { Run } from '../stored/run.ts';
 import { endDelay } from '../stored/transitions.ts';
@@ -18,11 +17,10 @@ import type { Turn } from './turn.ts';
 
 export async function proceed(turn: Turn): Promise<void> {
   const { run, timers } = turn;
-  // Its timers stay as they are: setting one again would void a dead letter.
   if (run.isStopped) return cancelTimedOutChildren(turn);
   timers.forget = null;
   turn.wakeAtMs = Infinity;
-  if (passDelay(turn) && passRewind(run)) {
+  if (passDelay(turn)) {
     if (nextMoveOf(run) === 'advance') await advance(turn);
     if (nextMoveOf(run) === 'finish') await finish(turn);
   }
@@ -46,22 +44,14 @@ function passDelay(turn: Turn): boolean {
   return true;
 }
 
-/** @returns false while a rewind has steps left to reset */
-function passRewind(run: Run): boolean {
-  return run.head.retry !== 'resetting' || resetSteps(run);
-}
-
 function nextMoveOf({ head, result }: Run): 'advance' | 'finish' | null {
   if (head.stuck) return null;
   return head.undoing || result ? 'finish' : 'advance';
 }
 
 function nextTurnMs({ run, wakeAtMs }: Turn): number {
-  const { status, stuck, retry } = run.head;
-  if (status !== 'running' || run.isStopped) return Infinity;
-  // A run that is stuck and not stopped still needs its dead letter.
-  const hasMoreToDo = run.isFull || stuck !== undefined || retry === 'resetting';
-  return hasMoreToDo ? run.nowMs : wakeAtMs;
+  if (run.head.status !== 'running' || run.isStopped) return Infinity;
+  return run.isFull ? run.nowMs : wakeAtMs;
 }
 
 /** A run that is stopped still cancels a child whose time is over. Otherwise the child would work until somebody retries the run. */

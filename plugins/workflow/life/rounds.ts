@@ -38,7 +38,7 @@ export function beginNextRound(turn: Turn, { data, output }: NextRound): void {
   if (start === undefined) return turn.hold('the run has no starting event: delete its state, or repair it');
   if (run.extras.first === undefined) run.setExtra('first', { data: start.event.data });
   // After a rollback, the round waits for the code that has made its data.
-  const version = Math.max(head.version ?? 0, workflow.version ?? 0);
+  const version = Math.max(head.version ?? 0, workflow.version);
   beginRound(head, { id: digestOf(head.id, 'next round'), nowMs, version });
   // The event keeps its id, its parent and its priority.
   run.clearRound({ ...start, event: { ...start.event, ...nextTraceOf(start.event, head.id), data }, output });

@@ -32,7 +32,7 @@ import type { NewStart } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
 import { addBytes, beginRun, clearRefusal, noteWaitingChild, setCallers, setOwner } from '../stored/transitions.ts';
 import { checkedStart, remember, takeStart } from './accept-start.ts';
-import { applyRetry, cancelOpenRun } from './commands.ts';
+import { cancelOpenRun, release } from './commands.ts';
 import { takeEarlyCancel } from './early-events.ts';
 import { keepReplaced } from './results.ts';
 import type { Turn } from './turn.ts';
@@ -159,9 +159,7 @@ export function replace(turn: Turn, start: NewStart): void {
 function begin({ run, cached, workflow }: Turn, newStart: NewStart): void {
   const { head, nowMs } = run;
   const { start } = newStart;
-  // A child only moves forward, because a rewind would let it work after its parent's end.
-  const { version = isOwned(start.event) ? 0 : undefined } = workflow;
-  beginRun(head, newStart, { nowMs, version });
+  beginRun(head, newStart, { nowMs, version: workflow.version });
   addBytes(head, sizeOf(start.event.data));
   run.setStart(start);
   cached.startOver();
@@ -187,8 +185,8 @@ function join(turn: Turn, event: CloudEvent, caller: string | null): void {
   const refusal = refusalOfJoin(run, start);
   if (refusal !== null) return refuse(turn, event, caller, refusal);
   if (caller === null) return;
-  warnOfJoin(turn, start);
-  if (event.workflowcall === 'retry') applyRetry(turn, run.row.repeat);
+  warnOfJoin(turn, event);
+  if (event.workflowcall === 'retry') release(turn);
   addCaller(turn, caller, event);
 }
 
@@ -200,17 +198,14 @@ interface JoiningStart {
 }
 
 function refusalOfJoin(run: Run, { event, caller, isSame }: JoiningStart): string | null {
-  const needsSameData = run.rules.refusesOtherData || event.workflowcall === 'retry' || caller === null;
-  if (needsSameData && !isSame) return OTHER_DATA;
+  if (!isSame) return OTHER_DATA;
   const wouldGetUndoneResult = event.workflowundone && run.phase === 'done' && !isSameCall(run, event);
   if (wouldGetUndoneResult) return UNDONE;
   return caller !== null || isResent(run, event) ? null : HAS_RUN;
 }
 
-function warnOfJoin({ run, cached, warn }: Turn, { event, isSame }: JoiningStart): void {
-  if (!isSame && event.data !== undefined)
-    warn('other data', `request ${JSON.stringify(event.id)} gets the result of an earlier start, which had other data`);
-  else if (event.workflowcall !== undefined && !isSameCall(run, event)) warn('earlier result', EARLIER_RESULT);
+function warnOfJoin({ run, cached, warn }: Turn, event: CloudEvent): void {
+  if (event.workflowcall !== undefined && !isSameCall(run, event)) warn('earlier result', EARLIER_RESULT);
   // Only a warning: the call may have a timeout, lose a race, or come from the key's last run.
   const isFromOwnKey = event.workflowparent === parentIdOf(cached.services);
   if (isFromOwnKey && !hasEnded(run.head)) warn('own key', OWN_KEY);

@@ -20,7 +20,7 @@ export function stopStep(run: Run, record: StoredStep, attempt = 0): void {
 
 function abandon(run: Run, record: StoredStep): void {
   if (run.isUncommitted(record) && !record.hasLost) return run.remove(record);
-  if (!mayHaveEffect(run, record)) record.hasNoEffect = true;
+  if (!mayHaveEffect(record)) record.hasNoEffect = true;
   run.abortTask(record);
   run.end(record, 'abandoned');
   if (run.head.undoing || record.hasLost) cancelChild(run, record);
@@ -56,9 +56,9 @@ export function reportOutliving({ run, warn }: Turn, record: StoredStep): void {
   warn('outlives', `${labelOf(record)} to ${record.child?.topic} goes on, although the run is undone. ${fix}`);
 }
 
-function mayHaveEffect(run: Run, record: StoredStep): boolean {
+function mayHaveEffect(record: StoredStep): boolean {
   const { isUncertain, isUnbegun, heldIn, task, attempts } = record;
   // A held call keeps its task, and its dead letter may have been redriven.
-  if (isUncertain || task !== undefined || mayRunWithoutTask(run, record)) return true;
+  if (isUncertain || task !== undefined || mayRunWithoutTask(record)) return true;
   return heldIn === undefined && attempts !== undefined && !isUnbegun;
 }

@@ -6,7 +6,6 @@ import { traceAndPriorityOf } from '../../runs/attempts.ts';
 import { repliesWith } from '../../runs/callers.ts';
 import { messageOf, recordOf, stackOf } from '../../runs/errors.ts';
 import type { Warn } from '../../runs/scope.ts';
-import { stuckText } from '../old-rules/dead-letter.ts';
 import type { CachedRun, RunningAttempt } from '../replay/cache.ts';
 import type { Workflow } from '../replay/replay.ts';
 import { hasFired } from '../steps/waits.ts';
@@ -77,20 +76,16 @@ export class Turn {
 
   /** Stops the whole run until a retry. `why` says why a deploy is at fault. */
   hold(error: unknown, { why, retryVersion }: { readonly why?: string } & Pick<Stuck, 'retryVersion'> = {}): void {
-    const { head, start, result, rules } = this.run;
-    // A parent workflow keeps waiting, because an error would undo it.
-    const hasParent = start?.event.workflowcall !== undefined;
+    const { head, result } = this.run;
     const stuck = {
       error: [why, messageOf(error)].filter(Boolean).join(': '),
       stack: stackOf(error),
       failure: recordOf(error),
-      rejectsCallers: rules.stopsByLetter && why === undefined && !hasParent,
       retryVersion,
     };
     holdRun(head, stuck);
     this.watch?.threw(typeof error === 'string' ? new Error(error) : error);
-    if (rules.stopsByLetter) this.warn('stuck', stuckText(stuck), error);
-    else if (result === undefined) withdrawReturn(head);
+    if (result === undefined) withdrawReturn(head);
   }
 
   /** Gives all callers the run's result or error. */
@@ -104,8 +99,7 @@ export class Turn {
 }
 
 function errorForCaller(head: RunHead): RequestError {
-  const { status, error, stuck } = head;
-  const message = [error, stuck && stuckText(stuck)].filter(Boolean).join('; then ');
+  const { status, error: message = '' } = head;
   if (status === 'cancelled') return new RequestError('cancelled', message);
   const refusal = new RequestError('failed', message);
   if (status === 'failed') Object.assign(refusal, { cause: errorOfRun(head) });

@@ -2,11 +2,10 @@
 
 import type { EmittedEvent, TaskOutcome } from '../../../core/hooks/index.ts';
 import { isFinal, messageOf, messageWithCauses, recordOf, stackOf } from '../../runs/errors.ts';
-import { idOf, labelOf } from '../../runs/run-state.ts';
-import { skipTo } from '../old-rules/skip-to-undo.ts';
+import { idOf } from '../../runs/run-state.ts';
 import type { CachedRun } from '../replay/cache.ts';
 import { isNewer } from '../replay/fit.ts';
-import type { Replay, Request } from '../replay/replay.ts';
+import type { Replay } from '../replay/replay.ts';
 import { PipelineCall } from '../steps/send.ts';
 import { Step } from '../steps/step.ts';
 import type { RunHead } from '../stored/head.ts';
@@ -103,13 +102,12 @@ function hasEffectLeft({ kind, status, isUncertain, isReset, hasNoEffect, undo }
 
 /** @returns the step, or why `run` does not reach it */
 export async function findUndo(cached: CachedRun, record: StoredStep): Promise<Step | string> {
-  const skipped = cached.run.rules.checksCode ? undefined : await skipTo(cached, record);
   const replay = await cached.replayed();
   // Older code may have a step of this name, whose undo reverses something else.
   if (isNewer(cached) && replay.misfit !== null) return replay.misfit.text;
   // Replays past the step too, because its undo may use variables that `run` assigns later.
   await replay.settleAll();
-  return stepWithUndo(replay, record) ?? whyMissing(replay, record, skipped);
+  return stepWithUndo(replay, record) ?? whyMissing(replay, record);
 }
 
 function stepWithUndo(replay: Replay, record: StoredStep): Step | undefined {
@@ -118,12 +116,11 @@ function stepWithUndo(replay: Replay, record: StoredStep): Step | undefined {
   return step instanceof Step && step.options.undo !== undefined ? step : undefined;
 }
 
-function whyMissing(replay: Replay, record: StoredStep, skipped: Request | undefined): string {
+function whyMissing(replay: Replay, record: StoredStep): string {
   const outcome = replay.misuse === null ? replay.outcome : { error: replay.misuse };
   const missing = 'run no longer reaches this step with an undo';
   if (outcome === null || 'value' in outcome || hasPassed(replay, record)) return `${missing}: deploy it again`;
-  const before = skipped === undefined ? '' : `${labelOf(skipped)} resolved with undefined, and `;
-  return `${missing} (${before}run threw: ${messageOf(outcome.error)}): deploy a run that reaches it`;
+  return `${missing} (run threw: ${messageOf(outcome.error)}): deploy a run that reaches it`;
 }
 
 /** Whether the replay has reached this step or its position. If so, a later error in `run` cannot have hidden the undo. */

@@ -39,8 +39,6 @@ export async function settleUnread(turn: Turn): Promise<boolean> {
 
 /** Call it when the run ends. Its plain events stay with it, and the key's next run gets only those that came after its own start. */
 export function reportUnread({ run, workflow, warn }: Turn): void {
-  // A retry may still read them.
-  if (run.row.event === 'keep') return;
   const unread = unreadIn(run).filter(({ event }) => !carriesStart(event, workflow));
   const [first] = unread;
   if (first === undefined) return;

@@ -10,7 +10,6 @@ import { UsageError } from '../../runs/errors.ts';
 import { faultInOptions } from '../../runs/options.ts';
 import { type Branch, scopes } from '../../runs/scope.ts';
 import type { Outcome } from '../../runs/values.ts';
-import { noteItemError } from '../old-rules/error-classes.ts';
 import { isDeclared } from '../steps/step-error.ts';
 import { andMore } from '../stored/labels.ts';
 import { NEVER, type Replay } from './replay.ts';
@@ -102,13 +101,13 @@ class Mapping<Item, Result> {
   #noteError(error: unknown): void {
     const isFirst = this.errors.length === 0;
     this.errors.push(error);
-    if (isFirst && this.#isInRun && isBug(this.#replay, error)) throw error;
+    if (isFirst && this.#isInRun && !isDeclared(error)) throw error;
   }
 
   #leave(branch: Branch): void {
     const replay = this.#replay;
     leave(replay, branch);
-    if (this.#isInRun && replay.run.rules.checksCode) replay.isOnTime();
+    if (this.#isInRun) replay.isOnTime();
   }
 }
 
@@ -151,7 +150,7 @@ export async function race(replay: Replay, given: Readonly<Record<string, () => 
     );
   const all = named.map(([name, act]) => ({ name, act, group: named, open: 0, taken: [] }));
   const { winner, outcome, closing } = await firstToSettle(replay, all);
-  const hasBug = 'error' in outcome && isBug(replay, outcome.error);
+  const hasBug = 'error' in outcome && !isDeclared(outcome.error);
   if (!hasBug) await closing;
   if ('error' in outcome) throw outcome.error;
   // `FullContext.race` declares the result's type.
@@ -200,10 +199,4 @@ function enter<Result>(replay: Replay, branch: Branch, act: () => Result): Resul
 function leave(replay: Replay, branch: Branch): void {
   branch.isOver = true;
   replay.idle.delete(branch);
-}
-
-function isBug(replay: Replay, error: unknown): boolean {
-  if (replay.run.rules.holdsErrors) return !isDeclared(error);
-  noteItemError(replay, error);
-  return false;
 }

@@ -1,5 +1,5 @@
 /**
- * Whether today's code still fits a run with a `version` (E332).
+ * Whether today's code still fits a run (E332).
  *
  * Each commit stores the last outcome that `run` has consumed, and a record for each request up to then. So the same code, replayed
  * up to there, asks for exactly those records. Beyond that point any code fits, which lets a deploy change a run's future.
@@ -16,24 +16,24 @@ import type { Misfit, Replay, Request } from './replay.ts';
 
 /** Call it after recording requests. It also notes where a full commit has postponed records, so that a replay does not expect them. */
 export function noteConsumed({ run, settledUpTo: upTo, unrecorded: [putOff] }: Replay): void {
-  if (run.rules.checksCode) setConsumed(run.head, { upTo, putOffAfter: putOff?.askedAfter });
+  setConsumed(run.head, { upTo, putOffAfter: putOff?.askedAfter });
 }
 
 /** Whether the run began with a later version than this code has. */
 export function isNewer({ run, services }: Pick<Replay, 'run' | 'services'>): boolean {
-  return (run.head.version ?? 0) > (services.workflow.version ?? 0);
+  return (run.head.version ?? 0) > services.workflow.version;
 }
 
 /** Replays the consumed outcomes. @returns why the code does not fit, or null */
 export async function misfitOf(replay: Replay): Promise<Misfit | null> {
   const { version = 0, consumed } = replay.run.head;
-  const { version: deployed = 0 } = replay.services.workflow;
+  const { version: deployed } = replay.services.workflow;
   if (isNewer(replay)) {
-    const found = `the run has version ${version}, and the code has ${deployed || 'none'}`;
+    const found = `the run has version ${version}, and the code has ${deployed}`;
     return { text: `${found}: deploy version ${version} or later` };
   }
   if (consumed === undefined) return null;
-  await replay.settleAll({ upTo: consumed.upTo });
+  await replay.settleAll(consumed.upTo);
   const differences = differencesOf(replay, replay.run.head);
   if (differences.length === 0) return null;
   const found = `the code ${differences.join(', and ')}`;
@@ -85,7 +85,7 @@ function droppedRecord({ run, requests }: Replay, putBackIn = -1): string | unde
   for (const [id, record] of run.steps) {
     // A task may read entries that are newer than its state.
     const isKnown = record.number <= run.head.order;
-    if (!isKnown || requests.has(id)) continue;
+    if (!isKnown || requests.has(id) || record.number <= (run.head.uncheckedUpTo ?? 0)) continue;
     const isPutBack = hasOnlyThrown(record) && (record.heldIn ?? 0) <= putBackIn;
     if (!isPutBack) return `does not ask for ${labelOf(record)}`;
   }

@@ -1,8 +1,7 @@
 /** Detects that `run` awaits something other than a step. Each replay would repeat that work (E333). */
 
 import { UsageError } from '../../runs/errors.ts';
-import { isUnheard } from '../old-rules/lost-waits.ts';
-import { UnsupportedError } from '../steps/step-error.ts';
+import { isUnheard } from '../promise-race/lost-waits.ts';
 import { setConsumed } from '../stored/transitions.ts';
 import { PLAIN_AWAIT, type Replay, type Request } from './replay.ts';
 
@@ -12,14 +11,13 @@ const LOOKS_MS = [1000, 5000, 30_000];
 /** Call it once `run` is suspended. Ends the replay if no outcome can continue it. */
 export function refuseIfIdle(replay: Replay): void {
   if (!allOpen(replay, isUnheard)) return;
-  const isAfterRace = replay.open.size > 0 || (replay.last !== undefined && isUnheard(replay.last));
-  replay.refuse(isAfterRace ? new UnsupportedError(PLAIN_AWAIT) : new UsageError(PLAIN_AWAIT));
+  replay.refuse(new UsageError(PLAIN_AWAIT));
 }
 
 /** A branch without a request is only suspect, because it may share another branch's promise. @returns the delay until the next check */
 export function nextLookMs(replay: Replay): number {
   const isSuspect = replay.idle.size > 0 || allOpen(replay, ({ use }) => !use.isAwaited || use.hasLost);
-  if (!isSuspect || !replay.run.rules.checksCode) {
+  if (!isSuspect) {
     replay.suspicion = null;
     return Infinity;
   }

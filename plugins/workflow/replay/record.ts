@@ -3,7 +3,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { UsageError } from '../../runs/errors.ts';
 import { labelOf } from '../../runs/run-state.ts';
-import { UnsupportedError } from '../steps/step-error.ts';
 import { RUN_MAX, type Run } from '../stored/run.ts';
 import { noteConsumed } from './fit.ts';
 import type { Replay, Request } from './replay.ts';
@@ -45,5 +44,5 @@ export function recordShown(replay: Replay): void {
 function checkRoom({ steps, head }: Run, request: Request): void {
   if (steps.size < RUN_MAX.steps && head.bytes <= RUN_MAX.bytes) return;
   const limit = `a run holds at most ${RUN_MAX.steps} steps and ${RUN_MAX.bytes} bytes`;
-  throw new UnsupportedError(`${labelOf(request)} does not fit, because ${limit}: split the work with call`);
+  throw new UsageError(`${labelOf(request)} does not fit, because ${limit}: split the work with call`);
 }

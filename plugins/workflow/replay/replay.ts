@@ -18,8 +18,8 @@ import { type Branch, noteAwake, scopes, type Warn } from '../../runs/scope.ts';
 import type { EventSchemas } from '../../runs/typed-events.ts';
 import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from '../../runs/values.ts';
 import type { ProvidedContext } from '../context.ts';
-import { AwaitedPromise, PromiseUse } from '../old-rules/awaited.ts';
-import { stepErrorOf, UnsupportedError } from '../steps/step-error.ts';
+import { AwaitedPromise, PromiseUse } from '../promise-race/awaited.ts';
+import { stepErrorOf } from '../steps/step-error.ts';
 import { byOrder, type StoredStep } from '../stored/records.ts';
 import { RUN_MAX, type Run } from '../stored/run.ts';
 import { OpenWaits } from './open-waits.ts';
@@ -35,7 +35,7 @@ export interface Workflow {
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
   readonly events?: EventSchemas | undefined;
-  readonly version?: number | undefined;
+  readonly version: number;
   readonly restart?: boolean | undefined;
   readonly onFailure?: ((error: Error, event: CloudEvent, call: Provided<StepCall>) => unknown) | undefined;
   run(event: CloudEvent, context: Omit<ProvidedContext, 'options'>): unknown;
@@ -120,14 +120,6 @@ export interface Misfit {
   readonly retryVersion?: number;
 }
 
-/** Which outcomes `run` gets. */
-interface SettleLimits {
-  /** It does not get that of this step. */
-  readonly except?: StoredStep | undefined;
-  /** It gets none with a higher `order`. */
-  readonly upTo?: number;
-}
-
 export class Replay {
   readonly run: Run;
   readonly services: RunServices;
@@ -163,8 +155,6 @@ export class Replay {
   nowMs: number;
   /** Whether an earlier replay has continued from the same point without throwing. */
   isRepeating = false;
-  /** Whether it has continued from an outcome that was new. */
-  hasProgressed = false;
   /** The requests to settle, sorted by the `order` of their records. A first hold has its place among them. */
   readonly #ended = new SortedQueue<{ readonly request: Request; readonly order: number; readonly isHold?: true }>(
     byOrder,
@@ -263,8 +253,7 @@ export class Replay {
     if (++this.#asked <= RUN_MAX.steps || !this.#isRunning || this.run.steps.size >= RUN_MAX.steps) return;
     const fix = 'put await before it, or split the work with call';
     const text = `${labelOf(request)} does not fit, because a run holds at most ${RUN_MAX.steps} steps: ${fix}`;
-    if (!this.run.rules.checksCode) return void this.services.warn('loop', text);
-    this.misuse ??= new UnsupportedError(text);
+    this.misuse ??= new UsageError(text);
     throw this.misuse;
   }
 
@@ -280,7 +269,7 @@ export class Replay {
     if (!this.#isRunning) {
       const why = 'run has already ended or paused: await only step, call, map, sleep and waitFor in run';
       this.services.warn('late', `${label()} is ignored, because ${why}`);
-      if (this.run.rules.checksCode) this.isOnTime();
+      this.isOnTime();
     }
     return this.#isRunning && this.misuse === null;
   }
@@ -289,7 +278,7 @@ export class Replay {
   isOnTime(): boolean {
     if (this.#isRunning || this.isOver) return this.#isRunning;
     this.hasStrayed = true;
-    this.refuse(new UnsupportedError(PLAIN_AWAIT));
+    this.refuse(new UsageError(PLAIN_AWAIT));
     this.services.warn('plain await', PLAIN_AWAIT);
     return false;
   }
@@ -362,17 +351,17 @@ export class Replay {
   /** Gives `run` its outcomes, until it has returned or thrown, or has had them all. */
   async settleUntilEnd(): Promise<void> {
     let hasMore = true;
-    while (hasMore && this.outcome === null) hasMore = await this.#settleNext({});
+    while (hasMore && this.outcome === null) hasMore = await this.#settleNext();
   }
 
-  /** The same, but it goes on after `run` has ended, for the branches that `run` has not awaited. */
-  async settleAll(limits: SettleLimits = {}): Promise<void> {
+  /** The same, but it goes on after `run` has ended, for the branches that `run` has not awaited. @param upTo  the last `order` to pass */
+  async settleAll(upTo?: number): Promise<void> {
     let hasMore = true;
-    while (hasMore) hasMore = await this.#settleNext(limits);
+    while (hasMore) hasMore = await this.#settleNext(upTo);
   }
 
   /** Takes the request whose record has ended first. @returns false if no request is ready */
-  async #settleNext({ except, upTo = Infinity }: SettleLimits): Promise<boolean> {
+  async #settleNext(upTo = Infinity): Promise<boolean> {
     while (dueTurn()) await dueTurn();
     const next = this.#ended.peek();
     if (next === undefined || this.misuse !== null) return false;
@@ -380,7 +369,7 @@ export class Replay {
     if (order > upTo || this.#isBeingRepeated(request)) return false;
     this.#ended.shift();
     if (isHold) await this.#passHold(request, order);
-    else if (request.record !== except) await this.#passOutcome(request);
+    else await this.#passOutcome(request);
     return true;
   }
 
@@ -398,7 +387,6 @@ export class Replay {
     this.nowMs = Math.max(this.nowMs, endedAtMs);
     if (this.outcome === null) this.isRepeating = !isNew;
     this.settledUpTo = Math.max(this.settledUpTo, order);
-    this.hasProgressed ||= !this.isRepeating;
     await this.settle(request, outcome);
     if (isNew) this.#notePassed(record);
   }
@@ -442,7 +430,7 @@ export class Replay {
       if (stored.output === 'unstorable') this.services.warn('output', text);
       return checked.value;
     }
-    if (stored.output === 'unstorable') return void this.refuse(new UnsupportedError(messageOf(checked.error)));
+    if (stored.output === 'unstorable') return void this.refuse(new UsageError(messageOf(checked.error)));
     this.services.warn('accepted', `${messageOf(checked.error)}. It was accepted earlier, so run gets it unchanged`);
     stored.output = 'same';
     return copyOf(input);

@@ -5,7 +5,7 @@ import { scopes } from '../../runs/scope.ts';
 import { asStored } from '../../runs/values.ts';
 import { runLogOf } from '../../runs/warnings.ts';
 import type { WaitOptions } from '../context.ts';
-import type { SimilarWaits } from '../old-rules/lost-waits.ts';
+import type { SimilarWaits } from '../promise-race/lost-waits.ts';
 import { child } from '../steps/child.ts';
 import { continueAsNew } from '../steps/continue-as-new.ts';
 import { call, emit } from '../steps/send.ts';
@@ -36,7 +36,7 @@ export async function startReplay(run: Run, services: RunServices): Promise<Repl
     now: () => replay.nowMs,
     log: logOf(replay),
   });
-  if (run.rules.checksCode) replay.misfit = await misfitOf(replay);
+  replay.misfit = await misfitOf(replay);
   return replay;
 }
 

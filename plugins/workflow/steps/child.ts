@@ -50,15 +50,15 @@ export function child(
   data: unknown,
   options: ChildOptions = {},
 ): Promise<never> {
-  const fault = faultIn(replay, definition) ?? faultInOptions(options, OPTIONS) ?? faultInKey(options);
+  const fault = faultIn(definition) ?? faultInOptions(options, OPTIONS) ?? faultInKey(options);
   if (fault !== null) return replay.refuse(new UsageError(`${labelOf({ kind: 'child', name })} ${fault}`));
   const request = new Child(replay, name, definition, data, options);
   return replay.add(request, request.fault);
 }
 
-function faultIn({ run }: Replay, definition: RunPlugin): string | null {
+function faultIn(definition: RunPlugin): string | null {
   if (definition?.runs === undefined) return 'needs what defineWorkflow or defineJob returns as its second argument';
-  return run.rules.holdsErrors ? null : 'needs a run with a version: give its workflow version: 1';
+  return null;
 }
 
 function faultInKey({ key }: ChildOptions): string | null {

@@ -143,7 +143,7 @@ export class PipelineCall extends Send {
 
   override start(run: Run, record: StoredStep): void {
     Object.assign(record, { heldIn: undefined, dueAtMs: undefined });
-    const digests = run.rules.holdsErrors ? { sent: this.#digest(), sentAs: this.#identityDigest() } : {};
+    const digests = { sent: this.#digest(), sentAs: this.#identityDigest() };
     if (record.task !== undefined) return this.#redrive(run, record, digests);
     if (hasChanged(record.sent, digests.sent)) record.isCorrected = true;
     record.sent = digests.sent;
@@ -182,7 +182,7 @@ export class PipelineCall extends Send {
     const request = {
       ...this.addressed(event, round),
       pipeline,
-      staysOpen: run.rules.holdsErrors,
+      staysOpen: true,
       repeat: record.repeat,
     };
     run.startTask(record, { request, timeoutMs: timeoutMs === undefined ? undefined : Math.max(1, timeoutMs) }, child);
@@ -208,9 +208,7 @@ export class PipelineCall extends Send {
       return { value: await replay.accepted(record, schema, record.result, `the reply of ${labelOf(this)}`) };
     const checked = await check(schema, copyOf(record.result), 'its reply');
     if ('value' in checked) record.output = writeOutput(record.result, checked.value);
-    else if (replay.run.rules.holdsErrors)
-      replay.refuse(new UsageError(`${labelOf(this)}: ${messageOf(checked.error)}`));
-    else Object.assign(record, { status: 'failed', error: messageOf(checked.error), code: 'invalid-result' });
+    else replay.refuse(new UsageError(`${labelOf(this)}: ${messageOf(checked.error)}`));
     if (!replay.run.isFull) replay.run.save(record);
     return 'value' in checked ? checked : { error: stepErrorOf(record) };
   }
@@ -249,7 +247,7 @@ export function endCall(run: Run, record: StoredStep, { result, error }: TaskOut
     return run.end(record, isLate(record) ? 'abandoned' : 'done', { result });
   }
   if (isUnanswered(error)) record.isUncertain = true;
-  const canHold = run.rules.holdsErrors && !record.throwsIfExhausted && !isLate(record);
+  const canHold = !record.throwsIfExhausted && !isLate(record);
   if (canHold && !hasFailedForGood(error)) holdCall(run, record, error, thenEveryMs);
   else failCall(run, record, error);
 }
@@ -264,7 +262,7 @@ function holdCall(run: Run, record: StoredStep, error: CallError, thenEveryMs: n
 }
 
 function failCall(run: Run, record: StoredStep, error: CallError): void {
-  const isOpen = run.rules.holdsErrors && error.code === 'dead-letter';
+  const isOpen = error.code === 'dead-letter';
   if (isOpen) run.abortTask(record);
   // If the child may still run, the record keeps its cancel, which a failure of the run then sends.
   const mayBeRedriven = isOpen && !hasFailedForGood(error);

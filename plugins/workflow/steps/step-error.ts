@@ -1,13 +1,10 @@
 /** The errors that only workflows have. */
 
-import { errorOf, isFinal, type StoredFailure, UsageError } from '../../runs/errors.ts';
+import { errorOf, isFinal, type StoredFailure } from '../../runs/errors.ts';
 import { labelOf, type StepRecord } from '../../runs/run-state.ts';
 import { StepError } from '../context.ts';
 
-/** The workflow may be right, but asks for more than we can do. Its run waits for a redrive, and is not undone. */
-export class UnsupportedError extends UsageError {}
-
-/** Whether the workflow has said that this is final. With a `version`, nothing else fails a run or a step. */
+/** Whether the workflow has said that this is final. Nothing else fails a run or a step. */
 export function isDeclared(error: unknown): boolean {
   return error instanceof StepError || isFinal(error);
 }

@@ -48,11 +48,7 @@ export function step(replay: Replay, name: string, action: Action, options: Step
     typeof action === 'function'
       ? faultInOptions(options, OPTIONS)
       : 'needs a function as its second argument: write () => work(), not work()';
-  const isUnusable = fault === null && options.thenEveryMs !== undefined && !replay.run.rules.holdsErrors;
-  return replay.add(
-    new Step(replay, name, action, options),
-    isUnusable ? 'needs a run with a version for thenEveryMs' : fault,
-  );
+  return replay.add(new Step(replay, name, action, options), fault);
 }
 
 export class Step extends Request {
@@ -76,7 +72,7 @@ export class Step extends Request {
     if (this.options.abortOnCancel) record.abortOnCancel = true;
     if (this.options.onExhausted === 'throw') record.throwsIfExhausted = true;
     if (record.undo !== undefined) {
-      if (run.rules.holdsErrors) record.undo.thenEveryMs = this.options.thenEveryMs;
+      record.undo.thenEveryMs = this.options.thenEveryMs;
       return run.startTask(record, taskOf(this.options, record.undo));
     }
     if (this.options.thenEveryMs !== record.thenEveryMs) record.thenEveryMs = this.options.thenEveryMs;
@@ -103,7 +99,7 @@ export class Step extends Request {
       );
       return asTaskResult(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
-      if (!isTriedAgain(task, error, attempts)) throw this.replay.run.rules.holdsErrors ? marked(error) : error;
+      if (!isTriedAgain(task, error, attempts)) throw marked(error);
       // Kept in memory, and stored when the step ends. It is not worth a commit of its own.
       record.error = messageOf(error);
       if (isLast())
@@ -190,7 +186,6 @@ function failOrHold(run: Run, record: StoredStep, error: NonNullable<TaskOutcome
   // An invalid result holds the run: the step's work has succeeded, and a fallback would repeat it.
   if (error.code === USAGE_CODE) delete record.thenEveryMs;
   const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.undoing);
-  if (mayFail || !run.rules.holdsErrors)
-    run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
+  if (mayFail) run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
   else run.hold(record, { attempts, ...failureOf(error) });
 }

@@ -14,7 +14,7 @@ import { labelOf } from '../../runs/run-state.ts';
 import { schemaOfEvent } from '../../runs/typed-events.ts';
 import { asStored, check, copyOf, type Outcome, sizeOf, writeOutput } from '../../runs/values.ts';
 import type { WaitOptions } from '../context.ts';
-import { RacedWait, type SimilarWaits } from '../old-rules/lost-waits.ts';
+import { RacedWait, type SimilarWaits } from '../promise-race/lost-waits.ts';
 import { type Match, sortedFields } from '../replay/open-waits.ts';
 import { type Replay, Request } from '../replay/replay.ts';
 import type { StoredEvent, StoredStep } from '../stored/records.ts';

@@ -31,6 +31,8 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
   readonly consumed?: { readonly upTo: number; readonly putOffAfter?: number | undefined } | undefined;
   /** The code need not ask for the steps that had thrown in every attempt by this value of `retries`. See fit.ts. */
   readonly putBackIn?: number | undefined;
+  /** The code need not ask for the steps up to this number, because it was free to drop steps when they were recorded. */
+  readonly uncheckedUpTo?: number;
   /** A hold has reported a swallowed event. Waits that had ended by this `order` don't hold the run again. */
   readonly reportedUpTo?: number;
   /** What has failed the run. `step` is set for a `StepError`. */
@@ -68,11 +70,7 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
   readonly isPaused?: true | undefined;
   /** `run` itself has thrown a NonRetryableError, so the failure needs no attention. */
   readonly isExpected?: true;
-  /** An item of `map` has thrown at a new point, so no deploy is at fault if a replay does the same. */
-  readonly hasItemThrown?: true;
-  /** `requested`: it is retried once it is undone. `resetting`: its failed and undone steps are being reset. */
-  readonly retry?: 'requested' | 'resetting';
-  /** The whole run waits for a retry. Without a `version`, its next timer becomes a dead letter. */
+  /** The whole run waits for a retry. */
   readonly stuck?: Stuck;
 }
 
@@ -82,8 +80,7 @@ export interface Stuck {
   readonly stack?: string | undefined;
   /** What was thrown, for the hook `problem`. */
   readonly failure?: ErrorRecord | undefined;
-  /** Whether its callers get an error once it has its dead letter. */
-  readonly rejectsCallers?: boolean;
+  /** See compat/workflow/unversioned.ts. */
   readonly hasLetter?: boolean;
   /** Set if the code does not fit the run, and a retry with this version may help. */
   readonly retryVersion?: number | undefined;

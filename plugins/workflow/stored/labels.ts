@@ -33,7 +33,6 @@ export function labelsOf(run: Run, next: NextWork = {}): LabelSettings {
 
 function waitsFor(run: Run, { undoing, awaited = run.pending }: NextWork): string | undefined {
   if (run.whyHeld) return 'a retry';
-  if (run.head.stuck) return 'a redrive';
   if (run.head.dueAtMs) return 'its delay';
   if (undoing !== undefined) return `${UNDO_OF}${labelOf(undoing)}`;
   const [oldest] = awaited;
@@ -50,8 +49,8 @@ export function namesUndo({ waitsFor = '' }: Labels): boolean {
 }
 
 function problemOf(run: Run): string | undefined {
-  const { status, stuck, error = 'failed', isExpected } = run.head;
-  if (status !== 'failed') return (run.whyHeld ?? stuck)?.error;
+  const { status, error = 'failed', isExpected } = run.head;
+  if (status !== 'failed') return run.whyHeld?.error;
   const onFailure = run.steps.get(idOf(ON_FAILURE));
   if (onFailure?.status === 'failed') return `onFailure failed: ${onFailure.error}`;
   return isExpected ? undefined : error;

@@ -62,7 +62,7 @@ export interface StoredStep extends StepRecord, TaskOwner, StoredFailure {
   checkpoint?: unknown;
   /** For a call: how often it was sent before with the same idempotency key. */
   repeat?: number | undefined;
-  /** For an open call of a run with a `version`: a digest of what it has sent. */
+  /** For an open call: a digest of what it has sent. */
   sent?: string | undefined;
   /** Likewise, of that event's own id and key, if it has either. */
   sentAs?: string | undefined;
@@ -74,9 +74,9 @@ export interface StoredStep extends StepRecord, TaskOwner, StoredFailure {
   throwsIfExhausted?: true;
   /** It has failed by using up its attempts. */
   isExhausted?: true;
-  /** How often `retryRun` has given it a new id. */
+  /** Gives it new ids: for `onFailure`, and for a step that a rewind has reset (see compat/workflow/unversioned.ts). */
   round?: number | undefined;
-  /** `retryRun` has reset it, and `run` has not asked for it since. */
+  /** A rewind has reset it, and `run` has not asked for it since. */
   isReset?: true;
   /** It is repeated after its undo, and keeps its `order`, so each race has the same winner as before. */
   keepsOrder?: true | undefined;

@@ -23,7 +23,7 @@ import { idOf, labelOf, type StepName } from '../../runs/run-state.ts';
 import { sizeOf } from '../../runs/values.ts';
 import { emptyHead, type RunHead } from './head.ts';
 import { KNOWN_EVENT_PREFIX, type KnownEvent, KnownEvents } from './known-events.ts';
-import { type Phase, phaseOf, type Row, type Rules, rowOf, rulesOf } from './phases.ts';
+import { type Phase, phaseOf, type Row, rowOf } from './phases.ts';
 import {
   type ChildAddress,
   entryName,
@@ -110,10 +110,6 @@ export class Run {
     return copy;
   }
 
-  get rules(): Rules {
-    return rulesOf(this.head);
-  }
-
   get phase(): Phase {
     return phaseOf(this.head);
   }
@@ -125,8 +121,7 @@ export class Run {
 
   /** Whether only a retry or a cancel continues it. */
   get isStopped(): boolean {
-    const { stuck } = this.head;
-    return this.rules.stopsByLetter ? stuck?.hasLetter === true : stuck !== undefined;
+    return this.head.stuck !== undefined;
   }
 
   /** Whether the next commit should take no more changes. */
@@ -347,7 +342,6 @@ export class Run {
       undo: thenEveryMs === undefined ? undefined : { step: idOf(step), thenEveryMs },
       stack: step.undo?.stack,
       failure: step.undo?.failure,
-      rejectsCallers: this.rules.stopsByLetter,
       hasLetter: step.undo?.status === 'stuck',
     });
   }
@@ -389,7 +383,7 @@ export class Run {
 
   get whyHeld(): RunHead['held'] {
     const { stuck } = this.head;
-    if (stuck && !this.rules.stopsByLetter) return { error: stuck.error, stack: stuck.stack };
+    if (stuck) return { error: stuck.error, stack: stuck.stack };
     const [step] = this.held;
     return step && { error: holdTextOf(step), stack: step.stack, step: step.name, failure: recordIn(step) };
   }

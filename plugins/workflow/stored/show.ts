@@ -68,9 +68,8 @@ export function showRun(head: RunHead, key: ViewedKey) {
   };
 }
 
-function shownStatus({ status, error, stack, held, stuck }: RunHead) {
+function shownStatus({ status, error, stack, held }: RunHead) {
   if (held) return { status: 'held', error: [error, held.error].filter(Boolean).join('; then '), stack: held.stack };
-  if (stuck) return { status, error: error ?? stuck.error, stack: stuck.stack };
   return { status, error, stack };
 }
 

@@ -11,7 +11,7 @@
 import { brokenInvariant } from '../../runs/broken-invariant.ts';
 import { type Conditions, withDecision } from '../../runs/commands.ts';
 import { messageOf } from '../../runs/errors.ts';
-import { hasEnded, type WorkflowRun } from '../../runs/run-state.ts';
+import type { WorkflowRun } from '../../runs/run-state.ts';
 import { emptyHead, type RunHead, type Stuck } from './head.ts';
 import { type Phase, phaseOf } from './phases.ts';
 import type { NewStart } from './records.ts';
@@ -27,12 +27,11 @@ const LEAVES = {
   beginFailure: ['advancing'],
   beginCancel: ['delayed', 'advancing', 'continuing'],
   withdrawCancel: ['cancelling'],
-  cancelEnding: ['failing', 'cancelling', 'failed'],
-  reopen: ['failed', 'cancelled'],
+  cancelEnding: ['failing', 'cancelling'],
 } as const satisfies Record<string, readonly Phase[]>;
 
 /** What belongs to one ending of a run, besides its error. */
-const ENDING = ['stack', 'failure', 'isExpected', 'skipsUndo', 'retry', 'hasEndedRound'] as const;
+const ENDING = ['stack', 'failure', 'isExpected', 'skipsUndo', 'hasEndedRound'] as const;
 const REFUSAL_CHARS_MAX = 1000;
 const WAITING_CHILDREN_MAX = 100;
 
@@ -56,7 +55,7 @@ function checkPhase(head: RunHead, transition: keyof typeof LEAVES): void {
 export function beginRun(
   head: RunHead,
   start: NewStart,
-  at: { readonly nowMs: number; readonly version: number | undefined },
+  at: { readonly nowMs: number; readonly version: number },
 ): void {
   checkPhase(head, 'beginRun');
   const { id, cause, number, dueAtMs, callers } = start;
@@ -92,7 +91,7 @@ export function beginRound(
 ): void {
   checkPhase(head, 'beginRound');
   const { round = 1, order, replacedUpTo = 0, earlyReplacedUpTo = replacedUpTo } = head;
-  clear(head, 'hasEndedRound', 'consumed', 'reportedUpTo', 'hasItemThrown');
+  clear(head, 'hasEndedRound', 'consumed', 'reportedUpTo');
   set(head, { round: round + 1, id: next.id, startedAtMs: next.nowMs, version: next.version });
   set(head, { replacedUpTo: order, earlyReplacedUpTo, bytes: 0 });
 }
@@ -146,12 +145,10 @@ export function confirmCancel(head: RunHead): void {
   clear(head, 'isCancelling');
 }
 
-/** Cancels a run that is already being undone, or has failed. */
+/** Cancels a run that is already being undone. */
 export function cancelEnding(head: RunHead, why: string): void {
   checkPhase(head, 'cancelEnding');
-  const error = `${head.error}; then ${why}`;
-  if (hasEnded(head)) set(head, { status: 'cancelled', error });
-  else set(head, { undoing: 'cancelled', error });
+  set(head, { undoing: 'cancelled', error: `${head.error}; then ${why}` });
 }
 
 /** An undo that has failed then no longer holds the run. */
@@ -197,37 +194,6 @@ export function delayNextLook(stuck: Stuck, lookAfterMs: number): void {
 /** The events that waits have taken so far will not hold the run again. */
 export function noteSwallowedEvent(head: RunHead): void {
   set(head, { reportedUpTo: head.order });
-}
-
-// Runs without a `version`
-
-/** The run's timer has become a dead letter. An earlier cause stays. */
-export function noteDeadLetter(head: RunHead, error: string): void {
-  holdRun(head, { error, ...head.stuck, hasLetter: true });
-}
-
-/** The run is rewound once it is undone. */
-export function requestRewind(head: RunHead): void {
-  if (head.retry === undefined) set(head, { retry: 'requested' });
-}
-
-export function withdrawRewind(head: RunHead): void {
-  if (head.retry === 'requested') clear(head, 'retry');
-}
-
-/** Opens an ended run again. It advances only after `endRewind`. */
-export function reopen(head: RunHead): void {
-  checkPhase(head, 'reopen');
-  clear(head, 'endedAtMs', 'error', ...ENDING);
-  set(head, { status: 'running', retry: 'resetting' });
-}
-
-export function endRewind(head: RunHead): void {
-  clear(head, 'retry');
-}
-
-export function noteItemThrown(head: RunHead): void {
-  set(head, { hasItemThrown: true });
 }
 
 // Refused starts and repairs

@@ -98,9 +98,7 @@ export async function retryRuns(
       problems: problems === true,
       ...(version && { version, onlyAdvised: false }),
     };
-    let [retried, stuck] = [0, 0];
-    for await (const { status } of key || problems || phase ? [] : runsOf(client, pipeline, { prefix, problems: true }))
-      if (status === 'running') stuck += 1;
+    let retried = 0;
     try {
       const keys = key ? [key] : [];
       if (!key && (await hasAllLabels(client, pipeline))) ({ retried } = await ask(client, 'runs.retryAll', which));
@@ -116,15 +114,11 @@ export async function retryRuns(
     }
     const wanted = version
       ? `open run that can change to version ${version}`
-      : 'failed run that can be retried, no held one, and none in a backoff';
+      : "failed job, no held run, and none in a backoff. A workflow's failed run is final: start a new one";
     if (key && retried === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no ${wanted}`);
     const text = `retried ${retried} ${retried === 1 ? 'run' : 'runs'} of ${pipeline}`;
     console.log(json ? JSON.stringify({ pipeline, retried }) : text);
-    if (retried + stuck === 0) await explainUnchangedRuns(client, 'retry', pipeline, flags);
-    if (stuck > 0)
-      console.error(
-        `${stuck} ${stuck === 1 ? 'run waits' : 'runs wait'} for a redrive: add --problems to retry those too`,
-      );
+    if (retried === 0) await explainUnchangedRuns(client, 'retry', pipeline, flags);
     return ExitCode.ok;
   });
 }

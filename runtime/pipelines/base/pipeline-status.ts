@@ -144,7 +144,7 @@ export interface HealthSigns {
   readonly failures?: RecentFailures;
   /** While something fails: how much has succeeded in its last busy hour. */
   readonly successes?: number;
-  /** Whether it is a workflow with a `version`. */
+  /** Whether it is a workflow, whose failed runs are final. */
   readonly isVersioned?: boolean;
   /** With `quietMs`, which is the limit: for how long its generator has given no event. */
   readonly source?: { readonly quietMs: number; readonly limitMs: number };

@@ -3,6 +3,7 @@
  * every ten seconds. So this needs no timer.
  */
 
+import { wordForTasks } from '../../../core/events/entries/run-kind.ts';
 import { BacklogTrend } from '../../../core/events/progress/backlog-trend.ts';
 import { type RunningCall, STALLED_MIN_MS } from '../../../core/events/progress/call-ends.ts';
 import { RecentOutcomes } from '../../../core/events/progress/recent-outcomes.ts';
@@ -36,7 +37,7 @@ export class ProgressSigns {
       ...(sink && this.#ofCalls(checked, sink)),
       ...(sink && this.#ofOutcomes(status, sink, nowMs)),
       ...this.#ofBacklog(status, nowMs),
-      ...(checked.handler?.view?.runs?.isVersioned && { isVersioned: true }),
+      ...(wordForTasks(checked.handler?.view?.runs) === 'steps' && { isVersioned: true }),
     };
     return { ...status, signs };
   }

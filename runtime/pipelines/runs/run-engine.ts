@@ -8,6 +8,7 @@ import { OwnRemovals } from './expiry/own-removals.ts';
 import { RunDeleter } from './expiry/run-deleter.ts';
 import { FailedRuns } from './failed-runs.ts';
 import { KeepTimes } from './keep-times.ts';
+import { OutdatedLabels } from './outdated-labels.ts';
 
 interface RunEngineOptions extends Omit<DecisionsOptions, 'isPausedOrErasing'> {
   readonly isPaused: () => boolean;
@@ -36,7 +37,7 @@ export class RunEngine {
     this.expiryTimer = kind.expiry.timer;
     this.decisions = new Decisions({ ...options, isPausedOrErasing: () => isPaused() || tasks.isErasing });
     this.parts = [keepTimes, this.decisions];
-    this.steps = [keepTimes, new ExpirySweep({ ...options, deleter })];
+    this.steps = [keepTimes, new ExpirySweep({ ...options, deleter }), new OutdatedLabels(options)];
   }
 
   /** The events that a read applies to a committed run. Call it inside a step of the store. */

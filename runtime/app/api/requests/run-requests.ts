@@ -86,8 +86,8 @@ export const RUN_REQUESTS = {
   }),
   /** Like `runs.cancel`, for all runs that match now. */
   'runs.cancelAll': answered('change', { ...CHANGE_ALL, ...CANCEL }, async (params, { host }): Promise<Cancelled> => {
-    const { backend, isJob, filter } = new OperatorRuns(host, params);
-    const { count, isStored } = await backend.cancelAll(selectionToCancel(isJob, { ...filter, prefix: params.prefix }));
+    const { backend, filter } = new OperatorRuns(host, params);
+    const { count, isStored } = await backend.cancelAll(selectionToCancel({ ...filter, prefix: params.prefix }));
     return isStored ? { cancelled: 0, stored: count } : { cancelled: count };
   }),
   /**
@@ -126,7 +126,7 @@ function checked(keys: readonly string[]): readonly string[] {
   return keys;
 }
 
-/** A run without a version stops with a timer's dead letter. A retry voids that letter, which must not keep asking for a redrive. */
+/** A held run may have a timer's dead letter. A retry voids that letter, which must not keep asking for a redrive. */
 function timerLettersOf({ host: { pipelines }, pipeline }: OperatorRuns) {
   const events = pipelines.deadLetters(pipeline).map(({ event }) => propertiesOf(event));
   const timers = events.filter(({ type }) => type === TIMER_EVENT);

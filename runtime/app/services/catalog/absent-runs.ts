@@ -235,5 +235,5 @@ function takesCancel(run: WorkflowRun, { status, phase, undo }: PageRequest): bo
   if (run.status === 'running' || run.status === 'held') return run.undoing !== 'cancelled' || undo === false;
   if (run.status !== 'failed' || isShownRefusal(run)) return false;
   // Emptying a queue keeps its failed jobs.
-  return run.isJob ? (status ?? phase) !== undefined : run.version === undefined;
+  return run.isJob === true && (status ?? phase) !== undefined;
 }

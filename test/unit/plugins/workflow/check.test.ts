@@ -142,10 +142,8 @@ async function open(flow: RunPlugin, keys: readonly string[] = ['tea']): Promise
   );
 }
 
-t('a run without a version is unchecked, and a job is refused', async () => {
+t('a job and an unknown pipeline are refused', async () => {
   await open(flowOf(ORDER.delivery, {}));
-  const { checked, misfits, unchecked } = await runsOf(topology, flowOf(fraud)).check();
-  assert.equal([checked, misfits, keysOf(unchecked)], [0, [], ['tea']]);
   await assert.rejects(runsOf(topology, defineJob({ name: 'order', run: act })).check(), /job is never replayed/);
   await assert.rejects(runsOf(topology, flowOf(fraud), { pipeline: 'typo' }).check(), /typo/);
 });

@@ -66,18 +66,6 @@ for (const pipeline of ['order', 'eu', 'europe'])
     }
   });
 
-t('a cancel of all covers a failed run without a version, which a retry would run again', async () => {
-  const old = defineWorkflow({
-    name: 'old',
-    run: (_, { step }) => step('book', () => Promise.reject(new Error('down')), { attempts: 1 }),
-  });
-  topology = await testTopology({ propagator: 'log', handlers: [old] });
-  const runs = runsOf(topology, old);
-  await runs.start(1, k);
-  assert.match(await failure(runs.result('k')), /is failed/);
-  assert.equal([await runs.cancel({}), await runs.retry({}), (await runs.get('k'))?.status], [1, 0, 'cancelled']);
-});
-
 t('a retry spares the other jobs of the topic', async () => {
   const job = (name: string) =>
     defineJob({ name, topic: 'in', retry: { attempts: 1 }, run: () => Promise.reject(effects.push(name)) });

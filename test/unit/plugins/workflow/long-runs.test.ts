@@ -1,4 +1,4 @@
-/** Parallel steps, children, races in loops, deploys with bugs, `retryRun`, and runs that no single commit holds. */
+/** Parallel steps, children, races in loops, deploys with bugs, and runs that no single commit holds. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { NonRetryableError } from '../../../../core/hooks/index.ts';
@@ -11,7 +11,6 @@ import {
   type WorkflowContext,
   type WorkflowRun,
 } from '../../../../plugins/workflow/index.ts';
-import type { RunHead } from '../../../../plugins/workflow/stored/head.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
@@ -87,7 +86,7 @@ t(
     await open(async ({ step, log }) => {
       log.info('begun');
       return await storage
-        .run('ada', () => step('支払い\n', action, { attempts: 2 }))
+        .run('ada', () => step('支払い\n', action, { attempts: 2, onExhausted: 'throw' }))
         .catch(({ code, cause }) => [code, String(cause)]);
     });
     assert.equal(
@@ -230,7 +229,7 @@ t('waits that lose a race inside Promise.all, map or a helper get no warning', a
     const helper = async (type: string) => (await waitFor(type)).data;
     await Promise.race([all, map(['c', 'd'], helper), helper('e'), sleep('deadline', 1)]);
   });
-  assert.equal([await result(), topology.lines.filter((line) => !line.includes('has no version'))], [undefined, []]);
+  assert.equal([await result(), topology.lines], [undefined, []]);
 });
 
 t('a failed undo names its code and its causes', async () => {
@@ -250,15 +249,6 @@ const approvals =
     return given;
   };
 
-t('a wait that a deploy adds or moves does not get the event of another match', async () => {
-  await open(approvals('sales', 'finance', 'board'));
-  await send('start');
-  for (const by of ['sales', 'finance']) await send('go', { by });
-  code = approvals('legal', 'finance', 'sales', 'board');
-  for (const by of ['board', 'legal']) await send('go', { by });
-  assert.equal((await state()).result, ['legal', 'finance', 'sales', 'board']);
-});
-
 t('a wait keeps its event if a deploy matches on a field that the event lacks', async () => {
   await open(async ({ waitFor }) => [await waitFor('go'), await waitFor('end')]);
   await send('start');
@@ -268,40 +258,7 @@ t('a wait keeps its event if a deploy matches on a field that the event lacks', 
   assert.is((await state()).status, 'done');
 });
 
-t("after retryRun, a round that had skipped its wait does not get another round's approval", async () => {
-  let isBroken = true;
-  await open(async ({ step, waitFor }) => {
-    for (const n of [1, 2]) {
-      try {
-        await step(`quote ${n}`, () => assert.ok(n === 2 || !isBroken), { attempts: 1 });
-        await waitFor('go', { match: { n } });
-        await step(`pay ${n}`, () => calls.push(`pay ${n}`));
-      } catch {}
-    }
-    await step('report', () => assert.ok(!isBroken), { attempts: 1 });
-  });
-  await send('go', { n: 2 });
-  assert.is(await result(), 'failed');
-  isBroken = false;
-  await retryRun(topology, 'flow', 'k');
-  await topology.advance(HOUR);
-  assert.equal(calls, ['pay 2']);
-  await send('go', { n: 1 });
-  assert.equal([(await state()).status, calls], ['done', ['pay 2', 'pay 1']]);
-});
-
-t('a race that a helper hides names match, and undoes nothing', async () => {
-  await open(async (context) => {
-    await undoable(context, 'a');
-    const approval = async () => await context.waitFor('go');
-    while (!(await Promise.race([approval(), context.sleep('pause', 1)])));
-  });
-  await result();
-  assert.match(String((await state()).error), /tell them apart with match/);
-  assert.equal(calls, ['a']);
-});
-
-t("a deploy's bug waits for a redrive, and an event from after the deadline does not beat it meanwhile", async () => {
+t("a deploy's bug holds the run, and an event from after the deadline does not beat it meanwhile", async () => {
   const good: Run = async (c) => [await undoable(c, 'a'), (await c.waitFor('go', { timeoutMs: HOUR })) ?? 'late'];
   await open(good);
   await send('start');
@@ -310,28 +267,9 @@ t("a deploy's bug waits for a redrive, and an event from after the deadline does
   await send('go');
   assert.match((await problems()).join(), /already passed: SyntaxError/);
   code = good;
-  await topology.redrive('flow');
+  await retryRun(topology, 'flow', 'k');
   assert.equal([await result(), calls, await problems()], [[1, 'late'], ['a'], []]);
 });
-
-t(
-  'after a rename, an error at a new point fails the run, also when it is retried, and needs no attention',
-  async () => {
-    const named =
-      (name: string): Run =>
-      async ({ step, sleep }) => {
-        await step(name, () => {});
-        await sleep('pause', HOUR);
-        throw new NonRetryableError('declined');
-      };
-    await open(named('old'));
-    await send('start');
-    code = named('new');
-    assert.is(await result(), 'failed');
-    await retryRun(topology, 'flow', 'k');
-    assert.equal([(await state()).status, await problems()], ['failed', []]);
-  },
-);
 
 for (const [what, pause] of [
   ['a sleep', ({ sleep }) => sleep('pause', HOUR)],
@@ -351,28 +289,11 @@ for (const [what, pause] of [
     await send('start');
     code = parsing('bug');
     await topology.advance(2 * HOUR);
-    await topology.redrive('flow');
-    assert.match((await problems()).join(), /before it reached .* "pause".*SyntaxError/);
+    await retryRun(topology, 'flow', 'k');
+    assert.match((await problems()).join(), /asks for step "clean"|SyntaxError/);
     code = parsing('1');
-    await topology.redrive('flow');
+    await retryRun(topology, 'flow', 'k');
     assert.equal([await result(), calls], [3, ['a', 'clean']]);
-  });
-
-for (const [renamed, error] of [
-  ['step', new TypeError('bad input')],
-  ['sleep', new Error('declined')],
-] as const)
-  t(`after a renamed ${renamed}, a new ${error.name} undoes the run`, async () => {
-    const names = { step: 'old', sleep: 'old' };
-    await open(async (context) => {
-      await undoable(context, 'a');
-      await context.step(names.step, () => {});
-      await context.sleep(names.sleep, HOUR);
-      throw error;
-    });
-    await send('start');
-    names[renamed] = 'new';
-    assert.equal([await result(), calls], ['failed', ['a', 'undo a']]);
   });
 
 const mapping =
@@ -390,33 +311,10 @@ t("a deploy's bug in a finished item of map undoes nothing, though another item 
   code = mapping(() => JSON.parse('bug'));
   await topology.advance(HOUR);
   assert.match((await problems()).join(), /already passed: SyntaxError/);
-  await topology.redrive('flow');
-  code = mapping(() => {});
-  await topology.redrive('flow');
-  assert.equal([await result(), calls], ['mapped', ['a']]);
-});
-
-t('an item of map that throws at a new point fails the run, through replays and a retry', async () => {
-  await open(mapping(() => JSON.parse('bad input')));
-  assert.is(await result(), 'failed');
   await retryRun(topology, 'flow', 'k');
-  assert.equal([await result(), calls], ['failed', ['a', 'undo a', 'a', 'undo a']]);
-});
-
-t('a run of data format 8 that has caught an error of map continues, and can still fail', async () => {
-  await open(async (context) => {
-    await mapping(() => JSON.parse('bad input'))(context).catch(() => context.waitFor('go'));
-    throw new NonRetryableError('declined');
-  });
-  await send('start');
-  await topology.advance(3 * HOUR);
-  for await (const stored of topology.states('flow', { raw: true })) {
-    const { hasItemThrown, ...old }: RunHead = unchecked(stored.state);
-    assert.ok(hasItemThrown);
-    await topology.setState('flow', 'k', { state: { ...old, token: 'old' } }, { raw: true });
-  }
-  await send('go');
-  assert.equal([await result(), calls], ['failed', ['a', 'undo a']]);
+  code = mapping(() => {});
+  await retryRun(topology, 'flow', 'k');
+  assert.equal([await result(), calls], ['mapped', ['a']]);
 });
 
 t('an approval still counts if the commit after it is refused, and the fix comes after its deadline', async () => {
@@ -432,11 +330,11 @@ t('an approval still counts if the commit after it is refused, and the fix comes
   await topology.advance(2 * HOUR);
   assert.match((await problems()).join(), /misspelled/);
   topic = 'out';
-  await topology.redrive('flow');
+  await retryRun(topology, 'flow', 'k');
   assert.equal([await result(), calls, topology.events('out').length], ['approved', ['a'], 1]);
 });
 
-t("a parent waits for the redrive if its child's first commit is refused", async () => {
+t("a parent waits for the retry if its child's first commit is refused", async () => {
   let topic = 'misspelled';
   await open(async (context) => {
     if (context.key === 'k')
@@ -451,7 +349,7 @@ t("a parent waits for the redrive if its child's first commit is refused", async
   await topology.advance(HOUR);
   assert.match((await problems()).join(), /misspelled/);
   topic = 'out';
-  await topology.redrive('flow');
+  await retryRun(topology, 'flow', 'child');
   assert.equal([await result(), calls, topology.events('out').length], [[1, 'child'], ['a'], 1]);
 });
 
@@ -468,84 +366,27 @@ t("a cancel still counts if a schema refuses its child's cancelWith", async () =
   await send('cancel');
   await topology.advance(2 * HOUR);
   assert.match((await problems()).join(), /schema/);
-  await topology.redrive('flow');
+  await retryRun(topology, 'flow', 'k');
   assert.equal([await result(), calls], ['cancelled', []]);
-});
-
-t('a run is not listed as waiting for a sleep that a deploy has dropped', async () => {
-  await open(({ sleep }) => sleep('old', HOUR));
-  await send('start');
-  code = ({ waitFor }) => waitFor('go');
-  await topology.advance(2 * HOUR);
-  assert.equal(Object.keys(await topology.countStates('flow', { by: 'waitsFor' })), ['waitFor "go"']);
 });
 
 t("a step's option that is undefined leaves the workflow's default", async () => {
   const run: Run = ({ step }) => step('a', () => assert.ok(!calls.push('a')), { attempts: undefined });
   const use = defineWorkflow({ name: 'flow', startOn: 'start', retry: { attempts: 1 }, run: (_, c) => run(c) });
   await open(run, {}, { use });
-  assert.equal([await result(), calls], ['failed', ['a']]);
+  await send('start');
+  assert.equal([(await state()).status, calls], ['held', ['a']]);
 });
 
-t('retryRun keeps results and the winners of races, and gives only undone steps new ids', async () => {
-  await open(async ({ step, sleep }) => {
-    await step('kept', ({ id }) => calls.push(id));
-    const winner = await Promise.race([step('undone', ({ id }) => calls.push(id), { undo() {} }), sleep('limit', 1)]);
-    await sleep('pause', 2);
-    await step('failed', ({ id }) => assert.ok(calls.push(id) > 3), { attempts: 1 });
-    return winner;
-  });
-  assert.equal([await result(), (await problems()).length], ['failed', 1]);
-  await retryRun(topology, 'flow', 'k');
-  assert.equal([await result(), calls.map((id) => calls.indexOf(id)), await problems()], [4, [0, 1, 2, 3, 2], []]);
-  assert.match(String(await retryRun(topology, 'flow', 'k').catch(String)), /is done/);
-});
-
-for (const isReused of [true, false])
-  t(`retryRun ${isReused ? 'warns of reused' : 'accepts unique'} names after a caught failure`, async () => {
-    await open(async ({ step }) => {
-      for (const n of [1, 2])
-        await step(isReused ? 'fetch' : `fetch ${n}`, () => assert.is(n, 2), { attempts: 1 }).catch(() => {});
-      throw new Error('incomplete');
-    });
-    await result();
-    await retryRun(topology, 'flow', 'k');
-    assert.is(topology.lines.join().includes('put the item in each name'), isReused);
-  });
-
-t('retryRun keeps a caught failure if its round would take the results of the next', async () => {
-  let isBroken = true;
-  await open(async ({ step }) => {
-    for (const n of [1, 2, 3, 4]) {
-      try {
-        await step('fetch', () => assert.ok(n % 2 === 1 || !isBroken), { attempts: 1 });
-        await step('mail', () => calls.push(`mail ${n}`));
-      } catch (error) {
-        if (n === 4) throw error;
-      }
-    }
-    return 'sent';
-  });
-  assert.is(await result(), 'failed');
-  isBroken = false;
-  await retryRun(topology, 'flow', 'k');
-  assert.equal([await result(), calls], ['sent', ['mail 1', 'mail 3', 'mail 4']]);
-  assert.match(topology.lines.join(), /"fetch".* is not retried/);
-});
-
-t("a child's failure cancels its sibling, and retryRun continues both", async () => {
-  let isBroken = true;
+t("a child's failure cancels its sibling", async () => {
   await open(async ({ key, call, step, sleep }) => {
     const child = (partitionkey: string) =>
       call(partitionkey, 'in', { type: 'start', partitionkey }, { cancelWith: 'cancel' });
     if (key === 'k') return await Promise.all(['bad', 'slow'].map(child));
-    await (key === 'slow' ? sleep('pause', HOUR) : step('work', () => assert.ok(!isBroken), { attempts: 1 }));
+    await (key === 'slow' ? sleep('pause', HOUR) : step('work', () => Promise.reject(new NonRetryableError('no'))));
     return key;
   });
   assert.equal([await result(), (await state('slow')).status], ['failed', 'cancelled']);
-  isBroken = false;
-  await retryRun(topology, 'flow', 'k');
-  assert.equal(await result(), ['bad', 'slow']);
 });
 
 t("a call gets a child's result of 2 MB, and a program's request gets an error that names stateOf", async () => {
@@ -562,7 +403,10 @@ t('after a failure, map starts no more, and waits for the running items', async 
   await open(({ map, step, sleep }) =>
     map(
       [1, 2, 3],
-      (n) => sleep(`${n}`, n).then(() => step(`${n}`, () => assert.ok(calls.push(`${n}`) > 1), { attempts: 1 })),
+      (n) =>
+        sleep(`${n}`, n).then(() =>
+          step(`${n}`, () => assert.ok(calls.push(`${n}`) > 1), { attempts: 1, onExhausted: 'throw' }),
+        ),
       { concurrency: 2 },
     ),
   );
@@ -622,7 +466,6 @@ t('a run of data format 6 with as many steps as fitted finishes its backoff, wit
     callers: [],
   };
   await topology.setState('flow', 'k', { state: old, timers: { continue: { at, data: at } } }, { raw: true });
-  await send('start');
   assert.equal(await state(), old);
   assert.equal([await result(), calls], [['abc:step:1:支払い', 3, at], []]);
 });

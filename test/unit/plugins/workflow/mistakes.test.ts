@@ -34,20 +34,6 @@ t('a loop without await is broken off, and its run is held even if it catches th
   assert.equal([rounds, (await runs.get('k/é'))?.status], [50_000, 'held']);
 });
 
-t('without a version, a run may leave any number of requests behind, with a warning', async () => {
-  const flow = defineWorkflow({
-    name: 'flow',
-    async run(_, { sleep }) {
-      for (let round = 0; round <= 50_000; round++) void sleep('nap', 1);
-    },
-  });
-  topology = await testTopology({ propagator: 'log', handlers: [flow] });
-  const runs = runsOf(topology, flow);
-  await runs.start(undefined, { key: 'k' });
-  assert.is((await runs.get('k'))?.status, 'done');
-  assert.match(log(), /put await before it/);
-});
-
 t('a run that calls itself is warned, and continues at its timeout', async () => {
   const runs = await start(({ key, call }) =>
     call('next', 'flow', { type: 'start', partitionkey: key }, { timeoutMs: 1000 }).catch(() => 7),

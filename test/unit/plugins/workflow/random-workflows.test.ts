@@ -158,7 +158,15 @@ class Model {
 
   constructor(root: Node, mode: Mode, random: () => number) {
     const run = (_: unknown, context: RunContext) => interpret(root, context, this.effects);
-    const workflow = { name: 'random', startOn: 'start', cancelOn: 'cancel', keepMs: 1e9, retry: {}, run };
+    const workflow = {
+      name: 'random',
+      startOn: 'start',
+      cancelOn: 'cancel',
+      keepMs: 1e9,
+      retry: { onExhausted: 'throw' },
+      version: 1,
+      run,
+    };
     const clock = { now: () => this.#nowMs, elapsedMs: () => this.#nowMs, isVirtual: mode === 'replayed' };
     const create = () => new WorkflowHandler(unchecked(workflow), unchecked({ clock, log: { warn() {} } }));
     const kept = create();

@@ -382,12 +382,12 @@ t('with holds, a stream says when its run is held and resumes, also to a reader 
   assert.equal(changes, ['delayed 1', 'held 2', 'done 1']);
 });
 
-t('result says why a start was refused, also for a workflow without a version', async () => {
+t('result says why a start was refused', async () => {
   const input = { '~standard': { version: 1, vendor: 'test', validate: () => ({ issues: [{ message: 'too bad' }] }) } };
   await open(defineWorkflow({ name: 'w', input: unchecked<StandardSchema>(input), run: async () => 1 }));
   const runs = runsOf(topology, flow);
   await runs.start(1, k);
-  assert.match(await failure(runs.result('k')), /dead letters: .*too bad/);
+  assert.match(await failure(runs.result('k')), /dead letter: .*too bad/);
 });
 
 t.run();

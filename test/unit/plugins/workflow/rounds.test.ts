@@ -229,14 +229,6 @@ for (const [name, message, mistake] of MISTAKES)
     assert.equal([(await get()).status, effects], ['done', [1, 2]]);
   });
 
-t('a run without a version waits until its workflow has one', async () => {
-  await open((n, context) => charge(n, context).then(() => n === 2 || context.continueAsNew(2)), planOf({}));
-  assert.match((await get()).error ?? '', /continueAsNew needs a version/);
-  await deploy(1);
-  await after(plans().retry('ada'));
-  assert.equal([(await get()).version, effects], [1, [1, 2]]);
-});
-
 t('the types check the data, and keep the marker out of the result', async () => {
   const typed = defineWorkflow({
     name: 'typed',

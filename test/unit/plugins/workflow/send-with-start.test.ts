@@ -115,20 +115,19 @@ t('a backlog passes through runs that never wait', async () => {
   assert.equal(emitted, ['aa', 'bb', 'cc', 'dd', 'ee']);
 });
 
-for (const [name, definition] of Object.entries({ with: digest, without: digestOf({ restart: true }) }))
-  t(`a failure ${name} a version makes dead letters: their repeats change nothing, and a redrive counts`, async () => {
-    await open(mailOne, definition);
-    await send('a', 'fail');
-    await sendEach('bc');
-    await rest();
-    await sendEach('bc');
-    await rest();
-    assert.equal([reads, deadIds()], [['fail:a'], ['b', 'c']]);
-    assert.match(lastCause(), 'event "comment" is unread: its run has failed');
-    await topology.redrive('digest');
-    await rest();
-    assert.equal([reads, deadIds()], [['fail:a', 'b:b', 'c:c'], []]);
-  });
+t('a failure makes dead letters: their repeats change nothing, and a redrive counts', async () => {
+  await open(mailOne);
+  await send('a', 'fail');
+  await sendEach('bc');
+  await rest();
+  await sendEach('bc');
+  await rest();
+  assert.equal([reads, deadIds()], [['fail:a'], ['b', 'c']]);
+  assert.match(lastCause(), 'event "comment" is unread: its run has failed');
+  await topology.redrive('digest');
+  await rest();
+  assert.equal([reads, deadIds()], [['fail:a', 'b:b', 'c:c'], []]);
+});
 
 t('a cancel covers more earlier events than fit into a commit, and no later one', async () => {
   await open(mailOne);

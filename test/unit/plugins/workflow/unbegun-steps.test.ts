@@ -30,63 +30,61 @@ async function open(run: (context: RunContext) => Promise<unknown>, definition: 
   return runsOf(topology, order);
 }
 
-for (const [rules, definition] of Object.entries({ 'with a version': { version: 1 }, 'without one': {} })) {
-  t(`${rules}: a cancel in a pause undoes only the steps before it`, async () => {
-    const orders = await open(async (context) => {
-      await context.step('reserve', () => {}, { undo: () => calls.push('release') });
-      await context.waitFor('approved');
-      await charge(context);
-    }, definition);
+t('a cancel in a pause undoes only the steps before it', async () => {
+  const orders = await open(async (context) => {
+    await context.step('reserve', () => {}, { undo: () => calls.push('release') });
+    await context.waitFor('approved');
+    await charge(context);
+  }, {});
+  await orders.start(null, { key: 'a' });
+  await orders.pause();
+  await topology.publish('order', { type: 'approved', partitionkey: 'a' });
+  await orders.cancel('a');
+  await orders.resume();
+  assert.equal([(await orders.get('a'))?.phase, calls], ['cancelled', ['release']]);
+});
+
+for (const [place, limits, options] of [
+  ['a slot', { concurrency: 1 }, {}],
+  ['a limiter', {}, { limiter: 'bank' }],
+] as const)
+  t(`a step that waits for ${place} is not undone`, async () => {
+    const config = { limiters: { bank: { concurrent: 1 } } };
+    const orders = await open((context) => charge(context, slowly, options), { ...limits }, config);
+    for (const key of ['a', 'b']) await orders.start(null, { key });
+    await orders.cancel('b');
+    await topology.advance(60_000);
+    assert.equal([(await orders.get('b'))?.phase, calls], ['cancelled', ['charge a']]);
+  });
+
+t('a failure does not undo the waiting step of another branch', async () => {
+  const orders = await open(async (context) => {
+    const refuse = async () => {
+      await context.sleep('check', 1000);
+      throw new NonRetryableError('fraud');
+    };
+    await Promise.all([charge(context), refuse()]);
+  }, {});
+  await orders.pause();
+  await orders.start(null, { key: 'a' });
+  await topology.advance(2000);
+  await orders.resume();
+  assert.equal([(await orders.get('a'))?.phase, calls], ['failed', []]);
+});
+
+for (const [what, work, options] of [
+  ['is aborted', slowly, { abortOnCancel: true }],
+  ['waits for its retry', () => Promise.reject(new Error('reset')), {}],
+  ['waits through an outage', () => Promise.reject(new UnavailableError('down')), {}],
+  ['throws after the cancel', () => slowly().then(() => Promise.reject(new Error('reset'))), {}],
+] as const)
+  t(`a step that has begun and ${what} is undone`, async () => {
+    const orders = await open((context) => charge(context, work, options), {});
     await orders.start(null, { key: 'a' });
-    await orders.pause();
-    await topology.publish('order', { type: 'approved', partitionkey: 'a' });
     await orders.cancel('a');
-    await orders.resume();
-    assert.equal([(await orders.get('a'))?.phase, calls], ['cancelled', ['release']]);
+    await topology.advance(60_000);
+    assert.equal(calls, ['charge a', 'refund a']);
   });
-
-  for (const [place, limits, options] of [
-    ['a slot', { concurrency: 1 }, {}],
-    ['a limiter', {}, { limiter: 'bank' }],
-  ] as const)
-    t(`${rules}: a step that waits for ${place} is not undone`, async () => {
-      const config = { limiters: { bank: { concurrent: 1 } } };
-      const orders = await open((context) => charge(context, slowly, options), { ...definition, ...limits }, config);
-      for (const key of ['a', 'b']) await orders.start(null, { key });
-      await orders.cancel('b');
-      await topology.advance(60_000);
-      assert.equal([(await orders.get('b'))?.phase, calls], ['cancelled', ['charge a']]);
-    });
-
-  t(`${rules}: a failure does not undo the waiting step of another branch`, async () => {
-    const orders = await open(async (context) => {
-      const refuse = async () => {
-        await context.sleep('check', 1000);
-        throw new NonRetryableError('fraud');
-      };
-      await Promise.all([charge(context), refuse()]);
-    }, definition);
-    await orders.pause();
-    await orders.start(null, { key: 'a' });
-    await topology.advance(2000);
-    await orders.resume();
-    assert.equal([(await orders.get('a'))?.phase, calls], ['failed', []]);
-  });
-
-  for (const [what, work, options] of [
-    ['is aborted', slowly, { abortOnCancel: true }],
-    ['waits for its retry', () => Promise.reject(new Error('reset')), {}],
-    ['waits through an outage', () => Promise.reject(new UnavailableError('down')), {}],
-    ['throws after the cancel', () => slowly().then(() => Promise.reject(new Error('reset'))), {}],
-  ] as const)
-    t(`${rules}: a step that has begun and ${what} is undone`, async () => {
-      const orders = await open((context) => charge(context, work, options), definition);
-      await orders.start(null, { key: 'a' });
-      await orders.cancel('a');
-      await topology.advance(60_000);
-      assert.equal(calls, ['charge a', 'refund a']);
-    });
-}
 
 t('a step that another process may have begun is undone', async () => {
   const znodes = new MapZnodes();

@@ -25,7 +25,6 @@ import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow, versioned');
 const HOUR = 3_600_000;
-const OLD = { version: undefined };
 type Run = (context: FullContext, data: unknown) => Promise<unknown>;
 
 let topology: TestTopology;
@@ -41,7 +40,6 @@ function configOf(settings: object, more: readonly object[] = []) {
   const retry = { attempts: 1 };
   const flow = defineWorkflow({
     name: 'flow',
-    version: 1,
     cancelOn: 'cancel',
     retry,
     run: ({ data }, context) => code(context, data),
@@ -464,67 +462,65 @@ t('the undo of a call gets its reply, also one that comes after the cancel', asy
   assert.equal([await status(), calls], ['cancelled', ['charge', 'undo 1']]);
 });
 
-for (const [rules, settings] of Object.entries({ 'with a version': {}, 'without a version': OLD })) {
-  t(`${rules}, a cancelled child that has not started never starts`, async () => {
-    await open(({ call }) => call('a', 'bank', due, { cancelWith: 'stop' }), settings);
-    await topology.pause('bank');
-    await send('start');
-    await send('cancel');
-    await restart(settings);
-    await topology.resume('bank');
-    assert.equal(calls, ['stop']);
-  });
+t('a cancelled child that has not started never starts', async () => {
+  await open(({ call }) => call('a', 'bank', due, { cancelWith: 'stop' }));
+  await topology.pause('bank');
+  await send('start');
+  await send('cancel');
+  await restart();
+  await topology.resume('bank');
+  assert.equal(calls, ['stop']);
+});
 
-  t(`${rules}, race waits for a running loser, leaves its events, and undoes it only with the run`, async () => {
-    await open(async ({ race, step, sleep, waitFor, show }) => {
-      const { winner } = await race({
-        slow: () =>
-          step('slow', () => wait(5000).then(() => 'result'), { undo: (one) => calls.push(one) }).then(() =>
-            calls.push('never'),
-          ),
-        twice: async () => [await waitFor('x'), await waitFor('x')],
-        late: () => sleep('late', 1000),
-      });
-      show([winner, (await waitFor('x')).data]);
-      await waitFor('never');
-    }, settings);
-    await send('start');
-    await send('x', 1, { id: 'first' });
-    await topology.advance(2000);
-    await send('x', 2);
-    assert.is((await state()).shown, undefined);
-    await topology.advance(3000);
-    assert.equal([(await state()).shown, calls], [['late', 2], []]);
-    assert.match(log(), /branch "twice" has lost its race, after it had taken event "first"/);
-    await send('cancel');
-    assert.equal(calls, ['result']);
+t('race waits for a running loser, leaves its events, and undoes it only with the run', async () => {
+  await open(async ({ race, step, sleep, waitFor, show }) => {
+    const { winner } = await race({
+      slow: () =>
+        step('slow', () => wait(5000).then(() => 'result'), { undo: (one) => calls.push(one) }).then(() =>
+          calls.push('never'),
+        ),
+      twice: async () => [await waitFor('x'), await waitFor('x')],
+      late: () => sleep('late', 1000),
+    });
+    show([winner, (await waitFor('x')).data]);
+    await waitFor('never');
   });
+  await send('start');
+  await send('x', 1, { id: 'first' });
+  await topology.advance(2000);
+  await send('x', 2);
+  assert.is((await state()).shown, undefined);
+  await topology.advance(3000);
+  assert.equal([(await state()).shown, calls], [['late', 2], []]);
+  assert.match(log(), /branch "twice" has lost its race, after it had taken event "first"/);
+  await send('cancel');
+  assert.equal(calls, ['result']);
+});
 
-  t(`${rules}, a plain await is reported while a lost wait is open, and undoes nothing`, async () => {
-    await open(async (context) => {
-      await undoable(context, 'a');
-      await Promise.race([context.waitFor('x'), context.sleep('late', HOUR)]);
-      await new Promise(() => {});
-    }, settings);
-    await send('start');
-    await send('x');
-    assert.match((await state()).error ?? '', /awaits something other than step/);
-    await topology.advance(2 * HOUR);
-    assert.equal(calls, ['a']);
+t('a plain await is reported while a lost wait is open, and undoes nothing', async () => {
+  await open(async (context) => {
+    await undoable(context, 'a');
+    await Promise.race([context.waitFor('x'), context.sleep('late', HOUR)]);
+    await new Promise(() => {});
   });
+  await send('start');
+  await send('x');
+  assert.match((await state()).error ?? '', /awaits something other than step/);
+  await topology.advance(2 * HOUR);
+  assert.equal(calls, ['a']);
+});
 
-  t(`${rules}, a wait that has lost a Promise.race passes its event on to its repeat`, async () => {
-    await open(async ({ waitFor, sleep }) => {
-      await Promise.race([waitFor('x'), sleep('a', 10)]);
-      await sleep('b', 1000);
-      return (await waitFor('x', { timeoutMs: 1000 }))?.data;
-    }, settings);
-    await send('start');
-    await topology.advance(500);
-    await send('x', 1);
-    assert.is(await ask(), 1);
+t('a wait that has lost a Promise.race passes its event on to its repeat', async () => {
+  await open(async ({ waitFor, sleep }) => {
+    await Promise.race([waitFor('x'), sleep('a', 10)]);
+    await sleep('b', 1000);
+    return (await waitFor('x', { timeoutMs: 1000 }))?.data;
   });
-}
+  await send('start');
+  await topology.advance(500);
+  await send('x', 1);
+  assert.is(await ask(), 1);
+});
 
 t('helpers in Promise.all that wait for the same type after their own steps each take one event', async () => {
   await open(({ sleep, waitFor }) =>
@@ -618,66 +614,6 @@ t('each tick starts a run with keyPerTick, and the start names what a schedule o
   assert.equal(await topology.countStates('flow', { by: 'status' }), { done: 2 });
 });
 
-t(
-  'without a version, a failed run keeps its events and its checkpoint, and its retry warns of undone steps',
-  async () => {
-    await open(async (context) => {
-      await undoable(context, 'a');
-      const [resumed] = await context.step('b', async (call) => [
-        call.resumed ?? (await call.checkpoint(7)),
-        flaky(call),
-      ]);
-      return [resumed, (await context.waitFor('paid')).data];
-    }, OLD);
-    await send('start');
-    await send('paid', 1);
-    isDown = false;
-    await retry();
-    assert.equal(await ask('other'), [7, 1]);
-    assert.match(log(), /the retry repeats step "a", which was undone.*gets the result of an earlier start/s);
-  },
-);
-
-t('without a version, a cancel keeps a failed run from being retried', async () => {
-  await open(({ step }) => step('a', flaky), OLD);
-  await send('start');
-  await send('cancel');
-  assert.match((await retry().catch(String)) ?? '', /is cancelled/);
-});
-
-t('without a version, a retry and a redrive of a call have one idempotency key', async () => {
-  await open(({ call }) => call('a', 'bank', due), OLD);
-  await send('start');
-  isDown = false;
-  await topology.redrive('bank');
-  await retry();
-  assert.equal([await status(), calls.length, new Set(calls).size], ['done', 3, 1]);
-});
-
-t('without a version, a retried child refuses data that its parent has replaced', async () => {
-  await open(async (context) => {
-    if (context.key === 'child') return await context.step('a', flaky);
-    return await context.call('b', 'in', { type: 'start', partitionkey: 'child', data: await undoable(context, 'a') });
-  }, OLD);
-  await send('start');
-  isDown = false;
-  await retry();
-  assert.match(String(await ask()), /a run with other data/);
-});
-
-t('without a version, a race has the same winner after a retry, and its loser takes no event', async () => {
-  await open(async (context) => {
-    const { winner } = await context.race({ x: () => context.waitFor('x'), a: () => undoable(context, 'a') });
-    await context.step('b', flaky);
-    return [winner, (await context.waitFor('x')).data];
-  }, OLD);
-  await send('start');
-  await send('x', 1);
-  isDown = false;
-  await retry();
-  assert.equal(await ask(), ['a', 1]);
-});
-
 t("a test's own context compiles, in both its earlier forms", async () => {
   const definition: WorkflowDefinition = {
     name: 'old',
@@ -711,7 +647,7 @@ t("a test's own context compiles, in both its earlier forms", async () => {
   assert.equal([await definition.run(event, derived), await definition.run(event, { ...whole, now: () => 2 })], [1, 2]);
 });
 
-for (const settings of [{}, OLD, { restart: true }])
+for (const settings of [{}, { restart: true }])
   t(
     `a start whose data is dropped is logged, also right after a plain repeat, with [${Object.keys(settings)}]`,
     async () => {

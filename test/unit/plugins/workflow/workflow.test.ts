@@ -7,9 +7,9 @@ import {
   type StandardSchema,
   UnavailableError,
 } from '../../../../core/hooks/index.ts';
-import { propertiesOf } from '../../../../core/kit/properties.ts';
 import {
   defineWorkflow,
+  retryRun,
   StepError,
   type WorkflowContext,
   type WorkflowDefinition,
@@ -47,6 +47,15 @@ const result = (data?: unknown): Promise<unknown> =>
     .request('in', { type: 'start', partitionkey: 'k', data }, { timeoutMs: DAY })
     .catch((error) => `${error.reason}: ${error.message}`);
 const failure = async (): Promise<string> => String(await result());
+/** Starts the run, unless it has begun. @returns why it is held */
+async function hold(): Promise<string> {
+  await send('start');
+  await topology.advance(HOUR);
+  const { status, error = '' } = await state();
+  assert.is(status, 'held');
+  return error;
+}
+const retry = () => retryRun(topology, 'flow', 'k');
 const letters = () => topology.deadLetters('flow').map(({ cause }) => cause.message);
 const note = (text: string) => () => void calls.push(text);
 const undoable = ({ step }: WorkflowContext, name: string) =>
@@ -95,10 +104,10 @@ t('retries back off with one id, and the last failure is thrown into run', async
         seen.push([id, attempt, topology.clock.elapsedMs()]);
         throw attempt === 2 ? new RetryLaterError('busy', HOUR) : Object.assign(new Error('no'), { code: 'E_NO' });
       },
-      { attempts: 3, undo: note('undo') },
+      { attempts: 3, onExhausted: 'throw', undo: note('undo') },
     );
     await flaky.catch((error) => calls.push(`${error instanceof StepError} ${error.step} ${error.code}`));
-    throw new Error('gave up');
+    throw new NonRetryableError('gave up');
   });
   assert.match(await failure(), /^failed: .*gave up/);
   const [[id, , firstMs = 0] = [], [, , secondMs = 0] = [], third] = seen;
@@ -115,7 +124,7 @@ t('an outage uses no attempt until unavailableMs is over', async () => {
   await topology.advance(2 * HOUR - 1);
   assert.is((await state()).steps[0]?.attempts, 0);
   await topology.advance(60_001);
-  assert.is((await state()).status, 'failed');
+  assert.is((await state()).status, 'held');
 });
 
 for (const [title, options, handler, count] of [
@@ -127,7 +136,11 @@ for (const [title, options, handler, count] of [
   t(`a step that hangs is aborted, counted and undone after ${title}`, async () => {
     const signals: AbortSignal[] = [];
     const hang = ({ signal }: { signal: AbortSignal }) => (signals.push(signal) ? never() : null);
-    await open(({ step }) => step('hang', hang, { ...options, undo: (r) => calls.push(`undo ${r}`) }), {}, handler);
+    await open(
+      ({ step }) => step('hang', hang, { ...options, onExhausted: 'throw', undo: (r) => calls.push(`undo ${r}`) }),
+      {},
+      handler,
+    );
     assert.match(await failure(), /step "hang" failed: .*(took longer|timeoutMs|timed out)/);
     assert.equal(
       signals.map(({ aborted }) => aborted),
@@ -151,7 +164,7 @@ t('a cancel during a backoff undoes the waiting step with undefined, then the ot
 t("an undo can use the variable that holds its step's result", async () => {
   await open(async ({ step }) => {
     const seat: string = await step('book', () => '12A', { undo: () => calls.push(seat) });
-    throw new Error('no flight');
+    throw new NonRetryableError('no flight');
   });
   await result();
   assert.equal(calls, ['12A']);
@@ -221,7 +234,8 @@ t("every replay gets the schema's output, and a wrong input or result is refused
   assert.match(String(await result('soon')), /^dead-letter: .*starts the run does not match its schema/);
   assert.is(await result(5), 5);
   await topology.advance(1);
-  assert.match(String(await result(0)), /^failed: .*the result of run does not match its schema/);
+  await send('start', 0);
+  assert.match(await hold(), /the result of run does not match its schema/);
 });
 
 t('emit publishes once, through replays and a lost commit', async () => {
@@ -239,14 +253,12 @@ t('emit publishes once, through replays and a lost commit', async () => {
   );
 });
 
-t('an emit to an unknown topic is a dead letter that names the topic', async () => {
+t('an emit to an unknown topic holds the run, and the error names the topic', async () => {
   await open(async ({ emit, sleep }) => {
     await sleep('pause', 1);
     emit('tell', 'nowhere', { type: 'told' });
   });
-  await send('start');
-  await topology.advance(HOUR);
-  assert.match(letters().join(), /nowhere/);
+  assert.match(await hold(), /nowhere/);
 });
 
 t('an emit that cannot be committed is named, and the step before it is neither repeated nor undone', async () => {
@@ -256,15 +268,10 @@ t('an emit that cannot be committed is named, and the step before it is neither 
     context.emit('tell', topic, { type: 'told' });
     await undoable(context, 'ship');
   });
-  await send('start');
-  await topology.advance(HOUR);
+  assert.match(await hold(), /no pipeline has the topic nowhere/);
   assert.equal(calls, ['charge']);
-  assert.match(letters().join(), /no pipeline has the topic nowhere/);
-  assert.match(topology.lines.join('\n'), /run "k": emit "tell" to topic nowhere is not committed.*redrive/);
-  const { name, status, error } = propertiesOf((await state()).steps.at(-1));
-  assert.equal([name, status, /nowhere/.test(String(error))], ['tell', 'pending', true]);
   topic = 'out';
-  await topology.redrive('flow');
+  await retry();
   await result();
   assert.equal([calls, topology.events('out').length], [['charge', 'ship'], 1]);
 });
@@ -417,10 +424,10 @@ const MISTAKES: readonly (readonly [RegExp, Run])[] = [
 ];
 
 for (const [message, run] of MISTAKES) {
-  t(`a mistake is named, and the run is undone: ${message.source}`, async () => {
+  t(`a mistake is named, and holds the run: ${message.source}`, async () => {
     await open(async (context) => [await undoable(context, 'a'), await run(context), await undoable(context, 'b')]);
-    assert.match(await failure(), message);
-    assert.equal([calls, letters()], [['a', 'undo a 1'], []]);
+    assert.match(await hold(), message);
+    assert.equal([calls, letters()], [['a'], []]);
   });
 }
 
@@ -450,11 +457,11 @@ for (const [message, run] of [
 
 t('a failed step with a then, which run catches later, is logged only as a failed step', async () => {
   await open(async ({ step, sleep }) => {
-    const parsed = step('x', () => JSON.parse('bug'), { attempts: 1 }).then(String);
+    const parsed = step('x', () => JSON.parse('bug'), { attempts: 1, onExhausted: 'throw' }).then(String);
     await sleep('pause', 1);
     return await parsed.catch(() => 'caught');
   });
-  assert.equal([await result(), topology.lines.slice(1).length], ['caught', 1]);
+  assert.equal([await result(), topology.lines.length], ['caught', 1]);
 });
 
 t('a lost wait, a listener and a handled rejection get no warning', async () => {
@@ -466,21 +473,18 @@ t('a lost wait, a listener and a handled rejection get no warning', async () => 
     await failing().finally(note('ended')).catch(note('caught'));
     await Promise.allSettled([failing(), (async () => await failing())()]);
   });
-  assert.equal([await result(), topology.lines.slice(1)], [undefined, []]);
-  assert.match(topology.lines[0] ?? '', /has no version, so an outage or a bug undoes its runs/);
+  assert.equal([await result(), topology.lines], [undefined, []]);
 });
 
 for (const [message, run] of [
   [/the result of run is not JSON \("1" is NaN\)/, async () => Number.NaN],
   [/emit "x" needs a topic/, async (c) => c.emit('x', 'out', JSON.parse('{}'))],
 ] satisfies [RegExp, Run][]) {
-  t(`a run that has returned waits for a redrive, and is never undone: ${message.source}`, async () => {
+  t(`a run that has returned is held, and a fix lets it end: ${message.source}`, async () => {
     await open(async (context) => [await undoable(context, 'a'), await run(context)]);
-    assert.match(await failure(), message);
-    await send('cancel');
-    assert.match(letters().join(), message);
+    assert.match(await hold(), message);
     code = (context) => undoable(context, 'a');
-    await topology.redrive('flow');
+    await retry();
     assert.equal([await result(), calls], [1, ['a']]);
   });
 }
@@ -491,42 +495,15 @@ const inTurn =
     for (const name of names) await (name === 'wait' ? context.waitFor('go') : undoable(context, name));
   };
 
-t('a waiting run continues after a deploy that adds, drops and reorders steps', async () => {
-  await open(inTurn('a', 'b', 'c', 'wait', 'd'));
-  await send('start');
-  code = inTurn('c', 'new', 'a', 'wait', 'd');
-  await send('go');
-  assert.equal([(await state()).status, calls], ['done', ['a', 'b', 'c', 'new', 'd']]);
-});
-
-t('a cancel finds the undos behind a step that a deploy has added, and does not run that step', async () => {
-  await open(inTurn('a', 'b', 'wait'));
-  await send('start');
-  code = inTurn('a', 'new', 'b', 'wait');
-  await send('cancel');
-  assert.equal([(await state()).status, calls], ['cancelled', ['a', 'b', 'undo b 2', 'undo a 1']]);
-});
-
-t('if a step that a deploy has added fails, the finished steps after it are undone', async () => {
-  await open(inTurn('a', 'b', 'wait'));
-  await send('start');
-  code = async (context) => {
-    await context.step('check', () => Promise.reject(new NonRetryableError('fraud')));
-    await inTurn('a', 'b', 'wait')(context);
-  };
-  assert.match(await failure(), /step "check" failed: fraud$/);
-  assert.equal([calls, letters()], [['a', 'b', 'undo b 2', 'undo a 1'], []]);
-});
-
 t('a cancel runs the undos that a deploy has added', async () => {
   await open(async ({ step, waitFor }) => [await step('a', () => 1), await step('b', () => 2), await waitFor('go')]);
   await send('start');
-  code = inTurn('a', 'new', 'b', 'wait');
+  code = inTurn('a', 'b', 'wait');
   await send('cancel');
   assert.equal([(await state()).status, calls], ['cancelled', ['undo b 2', 'undo a 1']]);
 });
 
-t('after a deploy that lowers attempts, a step fails with its own error', async () => {
+t('after a deploy that lowers attempts, a step holds its run with its own error', async () => {
   const trying = (attempts: number): Run => {
     const options = { attempts, delayMs: HOUR, undo: note('undo') };
     return ({ step }) => step('call', () => Promise.reject(new Error('no')), options);
@@ -534,31 +511,30 @@ t('after a deploy that lowers attempts, a step fails with its own error', async 
   await open(trying(9));
   await send('start');
   code = trying(1);
-  assert.match(await failure(), /step "call" failed: no$/);
+  await topology.advance(HOUR);
+  assert.match(await hold(), /step "call" failed: no$/);
   assert.equal(calls, []);
 });
 
-for (const dropped of ['step', 'undo']) {
-  for (const end of ['cancel', 'go']) {
-    t(`the error for a dropped ${dropped} does not blame the code after it, when "${end}" ends the run`, async () => {
-      await open(inTurn('a', 'b', 'wait'));
-      await send('start');
-      code = async (context) => {
-        await undoable(context, 'a');
-        if (dropped === 'undo') await context.step('b', () => 2);
-        await context.waitFor('go');
-        throw new NonRetryableError('not approved');
-      };
-      await send(end);
-      assert.match(await failure(), /step "b" failed: run no longer reaches this step with an undo: deploy it again/);
-    });
-  }
+for (const [dropped, end] of [
+  ['step', 'cancel'],
+  ['undo', 'cancel'],
+  ['undo', 'go'],
+] as const) {
+  t(`the error for a dropped ${dropped} does not blame the code after it, when "${end}" ends the run`, async () => {
+    await open(inTurn('a', 'b', 'wait'));
+    await send('start');
+    code = async (context) => {
+      await undoable(context, 'a');
+      if (dropped === 'undo') await context.step('b', () => 2);
+      await context.waitFor('go');
+      throw new NonRetryableError('not approved');
+    };
+    await send(end);
+    assert.match(await hold(), /step "b" failed: run no longer reaches this step with an undo: deploy it again/);
+  });
 }
 
-const needing: Run = async (context) => {
-  const { score } = await context.step('new', () => ({ score: 1 }));
-  if (score > 0) await inTurn('a', 'b')(context);
-};
 const refusing: Run = async (context) => {
   await undoable(context, 'a');
   await context.step('b', () => 2, { undo: () => Promise.reject(new NonRetryableError('refused')) });
@@ -570,37 +546,34 @@ const hanging: Run = async (context) => [
 
 for (const [title, broken, cause] of [
   ['a deploy has removed', inTurn('a', 'wait'), 'run no longer reaches this step'],
-  ['an added step hides', needing, 'run no longer reaches .*step "new" resolved with undefined.*TypeError'],
   ['fails for good', refusing, 'refused'],
   ['hangs', hanging, '.*took longer'],
 ] as const) {
-  t(`an undo that ${title} is a dead letter that names the step, and a redrive continues`, async () => {
+  t(`an undo that ${title} holds the run and names the step, and a retry continues`, async () => {
     await open(inTurn('a', 'b', 'c', 'wait'));
     await send('start');
     code = async (context) => Promise.all([undoable(context, 'c'), broken(context)]);
     await send('cancel');
     const message = new RegExp(`the undo of step "b" failed: ${cause}`);
-    assert.match(await failure(), message);
-    await send('go');
+    assert.match(await hold(), message);
     await topology.advance(30 * DAY);
-    assert.match(await failure(), message);
-    assert.equal([letters().length, calls.slice(3)], [1, ['undo c 3']]);
-    assert.match(letters().join(), message);
+    assert.match(await hold(), message);
+    assert.equal([letters(), calls.slice(3)], [[], ['undo c 3']]);
     code = inTurn('a', 'b', 'c', 'wait');
-    await topology.redrive('flow');
+    await retry();
     assert.match(await failure(), /^cancelled: /);
     assert.equal(calls.slice(3), ['undo c 3', 'undo b 2', 'undo a 1']);
   });
 }
 
-t('a redrive skips an undo that was marked as done by hand', async () => {
+t('a retry skips an undo that was marked as done by hand', async () => {
   await open(async (context) => [await refusing(context), await context.waitFor('go')]);
   await send('start');
   await send('cancel');
   const run = await state();
   unchecked<{ undo: { status: string } }>(run.steps[1]).undo.status = 'done';
   await topology.setState('flow', 'k', { state: run });
-  await topology.redrive('flow');
+  await retry();
   assert.equal([(await state()).status, calls], ['cancelled', ['a', 'undo a 1']]);
 });
 

@@ -24,7 +24,10 @@ const common = { name: 'p', retry: { attempts: 1 } };
 const RUNS = {
   job: defineJob({ ...common, run: (_, { key }) => fail(key) }),
   'held step': defineWorkflow({ ...common, version: 1, run: (_, { key, step }) => step('work', () => fail(key)) }),
-  'failed step': defineWorkflow({ ...common, run: (_, { key, step }) => step('work', () => fail(key)) }),
+  'failed step': defineWorkflow({
+    ...common,
+    run: (_, { key, step }) => step('work', () => fail(key), { onExhausted: 'throw' }),
+  }),
   'held run': defineWorkflow({ ...common, version: 1, run: async (_, { key }) => fail(key) }),
 };
 const KINDS = {

@@ -22,7 +22,8 @@ const KINDS = {
     defineJob({ ...common, timeoutMs: 1000, run: () => Promise.reject(new Error('no')), onFailure }),
   'step that holds its run': (work: Work) =>
     defineWorkflow({ ...common, version: 1, run: (_, { step }) => step('work', work) }),
-  'step that fails its run': (work: Work) => defineWorkflow({ ...common, run: (_, { step }) => step('work', work) }),
+  'step that fails its run': (work: Work) =>
+    defineWorkflow({ ...common, run: (_, { step }) => step('work', work, { onExhausted: 'throw' }) }),
   'step that is caught': (work: Work) =>
     defineWorkflow({
       ...common,

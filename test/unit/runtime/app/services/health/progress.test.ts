@@ -105,7 +105,7 @@ t('hourly batches are a growing backlog only if each is more than an hour of wor
   assert.equal([growingMinutes(55), growingMinutes(90)], [0, 120]);
 });
 
-t('a versioned workflow is unhealthy while nearly all its runs fail, and the advice is not to retry', async () => {
+t('a workflow is unhealthy while nearly all its runs fail, and the advice is not to retry', async () => {
   const charge = (isValid: unknown) => isValid || Promise.reject(new NonRetryableError('401'));
   const order = defineWorkflow({
     name: 'order',

@@ -6,7 +6,6 @@
 import { labelOf } from '../../runs/run-state.ts';
 import { Mailbox, type Match } from '../replay/open-waits.ts';
 import type { Replay, Request } from '../replay/replay.ts';
-import { UnsupportedError } from '../steps/step-error.ts';
 import type { StoredEvent } from '../stored/records.ts';
 
 type Wait = Request & { readonly timeoutMs: number | undefined; readonly match: Match };
@@ -59,7 +58,8 @@ export class RacedWait {
     if (unclear.length === 0) return undefined;
     this.isUnclearRepeat = true;
     for (const earlier of unclear) earlier.mayHaveLost = true;
-    return this.#onUnclear();
+    this.#warnOfUnclear();
+    return undefined;
   }
 
   /** Whether no later wait can repeat this one any more. */
@@ -90,20 +90,15 @@ export class RacedWait {
 
   /**
    * An earlier wait inside an async function is open. Either it has lost a `Promise.race`, or a `Promise.all` still needs it. Both
-   * programs make the same calls, so we cannot tell. With a `version`, `race` replaces `Promise.race`, and each wait gets its own event.
+   * programs make the same calls, so we cannot tell. `race` replaces `Promise.race`, so each wait gets its own event.
    * If that leaves this wait without one, swallowed-events.ts holds the run at its end.
    */
-  #onUnclear(): Promise<never> | undefined {
+  #warnOfUnclear(): void {
     const { replay } = this.#wait;
     const label = labelOf(this.#wait);
-    if (replay.run.rules.refusesUnclearWaits) {
-      const fix = 'tell them apart with match, or use race from the context instead of Promise.race';
-      return replay.refuse(new UnsupportedError(`${label} may repeat an open wait, or need its own event: ${fix}`));
-    }
     const found = `${label} gets an event only after an earlier wait for the same event has had one`;
     const fix = 'If that wait has lost a Promise.race, its event is lost: use race from the context';
     replay.services.warn('unclear wait', `${found}. ${fix}. Otherwise, tell them apart with match`);
-    return undefined;
   }
 
   listen(): void {
@@ -159,10 +154,10 @@ export class RacedWait {
 
   /** A lost wait keeps its event for a repeat, so a later wait with another `match` misses it. */
   #report(taken: StoredEvent): void {
-    const { waiting, services, run } = this.#wait.replay;
+    const { waiting, services } = this.#wait.replay;
     const wanted = waiting.waitsFor(taken).filter(({ use }) => !use.hasLost);
     const [rival] = wanted;
-    if ((rival === undefined && !run.rules.checksCode) || wanted.some((wait) => this.#shared.waits.has(wait))) return;
+    if (wanted.some((wait) => this.#shared.waits.has(wait))) return;
     const found = `${labelOf(this.#wait)} has lost a race, and still takes an event${rival ? ` that ${labelOf(rival)} waits for` : ''}`;
     services.warn('lost wait', `${found}: use race from the context instead of Promise.race`);
   }
