@@ -6,7 +6,7 @@
  */
 
 import { testTopology } from 'threadkeeper/testing';
-import { defineWorkflow, type LiveContext, runsOf } from 'threadkeeper/workflow';
+import { defineWorkflow, type ProvidedContext, runsOf } from 'threadkeeper/workflow';
 
 const MONTH_MS = 30 * 86_400_000;
 const invoiceKey = (customer: string, month: number) => `invoice-${customer}-${month}`;
@@ -21,7 +21,7 @@ const invoice = defineWorkflow({
 });
 
 /** Stands for one release of your code. */
-function release(version: number, afterPayment: (context: LiveContext) => Promise<unknown>) {
+function release(version: number, afterPayment: (context: ProvidedContext) => Promise<unknown>) {
   return defineWorkflow({
     name: 'subscription',
     version,

@@ -1,9 +1,8 @@
 /** Calls a job's `run` or `onFailure`, as one attempt of its task. The runtime takes care of the timeout, the backoff and the count. */
 
-import type { CloudEvent, HandlerContext, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
-import type { RunHost } from '../../core/hooks/run-host.ts';
+import type { CloudEvent, HandlerContext, StandardSchema } from '../../core/hooks/index.ts';
 import { applySettings, asksToWait, callWatched, contextOf, isTriedAgain, marked } from '../runs/attempts.ts';
-import type { Provided, StepContext } from '../runs/context.ts';
+import type { RunTask, StepContext } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
 import { asTaskResult, check, copyOf, readOutput } from '../runs/values.ts';
@@ -21,15 +20,15 @@ export interface JobDefinition extends Rules {
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
   readonly options: unknown;
-  run(event: CloudEvent, context: Provided<StepContext> & { readonly key: string; readonly options: unknown }): unknown;
-  onFailure(error: Error, event: CloudEvent, call: Provided<StepContext>): unknown;
+  run(event: CloudEvent, context: StepContext & { readonly key: string; readonly options: unknown }): unknown;
+  onFailure(error: Error, event: CloudEvent, call: StepContext): unknown;
 }
 
 export interface Attempt {
   readonly definition: JobDefinition;
   readonly key: string;
   readonly job: Job;
-  readonly task: Provided<TaskContext> & RunHost;
+  readonly task: RunTask;
   readonly context: Pick<HandlerContext, 'clock' | 'log'>;
   readonly warn: Warn;
   /** When the handler was created. An older job may have passed another `input` schema. */

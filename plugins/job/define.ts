@@ -1,9 +1,9 @@
 /** `defineJob`: checks a definition, and turns it into a handler. Read phases.ts first: it has a job's whole life. */
 
-import type { HandlerContext, PluginLog, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import type { HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { RunSetup } from '../../core/hooks/run-host.ts';
 import { withConfigured } from '../runs/attempts.ts';
-import type { Logging, StepContext, Stored, WithGet } from '../runs/context.ts';
+import type { StepContext, Stored } from '../runs/context.ts';
 import {
   faultInKeepMs,
   faultInSettings,
@@ -14,7 +14,6 @@ import {
   type StartEvent,
   schemasOf,
   WEEK_MS,
-  type WithLiveOnFailure,
 } from '../runs/definition.ts';
 import { faultInOptions } from '../runs/options.ts';
 import type { JobDefinition } from './attempt.ts';
@@ -37,13 +36,16 @@ export interface JobContext<Options = undefined> extends StepContext {
   readonly key: string;
   /** The handler's `options` from the configuration. */
   readonly options: Options;
-  /** Writes to the runtime's log, with the job's key. */
-  readonly log: PluginLog;
 }
 
-/** A job's definition with one `keepMs` for all outcomes. */
-export interface JobSettings<Topic extends TopicRef = string, Options = undefined, Input = undefined, Result = unknown>
-  extends RunSettings<Topic, Options, Input> {
+/** The argument of `defineJob`. The compiler infers its type parameters. */
+export interface JobOptions<
+  Topic extends TopicRef = string,
+  Options = undefined,
+  Input = undefined,
+  Result = unknown,
+  Annotated = unknown,
+> extends Omit<RunSettings<Topic, Options, Input>, 'keepMs'> {
   /** Limits each attempt. The configuration can override it. Default: an hour. */
   readonly timeoutMs?: number;
   /**
@@ -56,22 +58,6 @@ export interface JobSettings<Topic extends TopicRef = string, Options = undefine
    * Times that are missed while no worker runs give one job.
    */
   readonly schedule?: string | readonly JobSchedule<NoInfer<StartData<Topic, Input>>>[] | undefined;
-  /** Ordinary code, which runs at least once, and returns JSON. */
-  run(
-    event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
-    context: JobContext<NoInfer<Options>>,
-  ): Result | PromiseLike<Result>;
-}
-
-/** The argument of `defineJob`. `Added` has further members of `run`'s context, and `Annotated` of its event. */
-export interface JobOptions<
-  Topic extends TopicRef = string,
-  Options = undefined,
-  Input = undefined,
-  Result = unknown,
-  Added = unknown,
-  Annotated = unknown,
-> extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs' | 'run'> {
   /**
    * How long an ended job is kept, or that time for each outcome. It may be `Infinity`. A cancelled job counts as `done`. If you lower
    * it, that also covers the jobs that have already ended. Default: a week.
@@ -83,7 +69,7 @@ export interface JobOptions<
    */
   run?(
     event: StartEvent<NoInfer<Topic>, NoInfer<Input>> & Annotated,
-    context: Added & WithGet<JobContext<NoInfer<Options>>>,
+    context: JobContext<NoInfer<Options>>,
   ): Result | PromiseLike<Result>;
 }
 
@@ -117,11 +103,8 @@ export function defineJob<
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
   Data = unknown,
 >(
-  definition: WithLiveOnFailure<
-    JobOptions<Topic, Options, Input, Result, Logging, AnnotatedEvent<Topic, Input, Data>>,
-    Topic,
-    InputOf<Topic, Input, Data>
-  >,
+  definition: Omit<JobOptions<Topic, Options, Input, Result, AnnotatedEvent<Topic, Input, Data>>, 'onFailure'> &
+    Pick<RunSettings<Topic, Options, InputOf<Topic, Input, Data>>, 'onFailure'>,
 ): RunPlugin<StartData<Topic, InputOf<Topic, Input, Data>>, Stored<Result>> {
   const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
   // `run` may be left out, but `run: undefined` is a failed import.

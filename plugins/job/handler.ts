@@ -9,7 +9,6 @@ import type {
   KeyAccess,
   Task,
   TaskAccess,
-  TaskContext,
   TaskPause,
   Timer,
   TypedResult,
@@ -18,7 +17,7 @@ import type { RunHost } from '../../core/hooks/run-host.ts';
 import { commandOfTimer } from '../compat/runs/timer-commands.ts';
 import { skipped } from '../runs/attempts.ts';
 import { isCommand, isCommandFor } from '../runs/commands.ts';
-import type { Provided } from '../runs/context.ts';
+import type { RunTask } from '../runs/context.ts';
 import { messageOf, UsageError } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
 import { copyOfParsed } from '../runs/plain-json.ts';
@@ -177,7 +176,7 @@ export class JobHandler {
     return await this.#apply(call, { type: 'look' });
   }
 
-  async runTask({ key, name, data }: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
+  async runTask({ key, name, data }: Task<TaskData>, task: RunTask): Promise<unknown> {
     const stored = { key, state: task.state, entries: task.entries };
     const { record } = loadNow(stored) ?? (await load(stored, 'without result'));
     const changed = this.#changeOf(key, data.ref);

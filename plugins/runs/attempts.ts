@@ -10,7 +10,7 @@ import {
 } from '../../core/hooks/index.ts';
 import type { RunHost, RunSetup } from '../../core/hooks/run-host.ts';
 import { resolveSettings } from '../../core/kit/resolve-settings.ts';
-import type { Provided, StepContext, StepRetry } from './context.ts';
+import type { RunTask, StepContext, StepRetry } from './context.ts';
 import { isFinal, messageOf, propertiesOf } from './errors.ts';
 import type { Attempts } from './run-state.ts';
 
@@ -50,7 +50,7 @@ export function traceAndPriorityOf(start: CloudEvent | undefined) {
 }
 
 /** @param earlier  the attempts of tasks before this one */
-export function contextOf(task: Provided<TaskContext>, id: string, earlier = 0): Provided<StepContext> {
+export function contextOf(task: RunTask, id: string, earlier = 0): StepContext {
   const { attempt, signal, write, checkpoint, resumed, get, log } = task;
   // A program's test may call a task with a context of its own.
   log?.assignToRun?.(attempt + earlier);

@@ -2,6 +2,8 @@
 
 import type { ContextLog, TaskContext, ZnodeReader } from '../../core/hooks/index.ts';
 
+import type { RunHost } from '../../core/hooks/run-host.ts';
+
 /** A value after a trip through JSON: a `Date` becomes a string. */
 export type Stored<Value> = Value extends { toJSON(): infer Json }
   ? Json
@@ -21,30 +23,23 @@ type PlainJson =
   | readonly PlainJson[]
   | { readonly [name: string]: PlainJson };
 
-/** What a step or an undo gets for one attempt. */
-export interface StepCall {
+/** What a step, an undo or `onFailure` gets for one attempt. Its `get` reads live configuration. */
+export interface StepCall extends Pick<ZnodeReader, 'get'> {
   /** Unique for this step of this run, and the same in every attempt. Use it as an idempotency key. */
   readonly id: string;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
   /** Aborts at a timeout, at a cancel with `abortOnCancel`, when a shutdown runs out of time, or when the partition moves. Pass it to `fetch`. */
   readonly signal: AbortSignal;
+  /** Writes to the app's log, with the pipeline, the key and the attempt. */
+  readonly log: ContextLog;
 }
 
 /** What a step gets for one attempt, with its stream and its checkpoint. */
 export interface StepContext extends StepCall, Pick<TaskContext, 'write' | 'checkpoint' | 'resumed'> {}
 
-/** What the runtime adds to the context of a task, and so of a job and a step. */
-export type WithGet<Context> = Context & Pick<ZnodeReader, 'get'>;
-
-/** The exported types of contexts don't have this member, because the fakes in users' tests implement them. */
-export interface Logging {
-  /** Writes to the app's log, with the pipeline, the key and the attempt. */
-  readonly log: ContextLog;
-}
-
-/** A context with all that the runtime adds. */
-export type Provided<Context> = Logging & WithGet<Context>;
+/** What the runtime gives to the task of a job or a step. */
+export type RunTask = TaskContext & RunHost & Pick<StepCall, 'get' | 'log'>;
 
 /** How a step and its undo are retried. */
 export interface StepRetry {

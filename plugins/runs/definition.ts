@@ -15,7 +15,7 @@ import {
   type ZnodeDefinition,
 } from '../../core/hooks/index.ts';
 import type { CheckReport, CheckRequest } from './check.ts';
-import type { Provided, StepCall, StepRetry } from './context.ts';
+import type { StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 import type { ReadSettings } from './queue.ts';
 import { queriesOf, type RunReader, readsOf } from './reader.ts';
@@ -65,12 +65,6 @@ export interface RunSettings<Topic extends TopicRef, Options, Input>
   /** Runs as a last step, once a run has failed and is undone. If it fails too, that only sets the label `problem`. */
   onFailure?(error: RunError, event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, call: StepCall): unknown;
 }
-
-/** A definition whose `onFailure` can read live configuration with `get`. */
-export type WithLiveOnFailure<Definition, Topic, Input> = Omit<Definition, 'onFailure'> & {
-  /** See `RunSettings`. */
-  onFailure?(error: RunError, event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, call: Provided<StepCall>): unknown;
-};
 
 type RunError = Error & { readonly code?: string | number | undefined };
 

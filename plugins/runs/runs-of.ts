@@ -81,8 +81,8 @@ export function runsOf<Data, Result>(
   return new RunsHandle(runtime, definition, { pipeline, topic });
 }
 
-/** Starts, reads and changes runs. `runsOf` returns a `RunsHandle`, which has all of this and more. */
-export class Runs<Data = unknown, Result = unknown> {
+/** What `runsOf` returns. It starts, reads and changes runs. */
+export class RunsHandle<Data = unknown, Result = unknown> {
   readonly #queue: Queue;
   readonly #backend: BackendFor<keyof RunsHandle> & RunsBackend;
   readonly #definition: Definition;
@@ -98,11 +98,6 @@ export class Runs<Data = unknown, Result = unknown> {
     this.#backend = backendOf(this.#queue);
     this.#definition = definition;
     this.#startTopic = input === undefined ? names.topic : defineTopic(names.topic, input);
-  }
-
-  /** @internal For `RunsHandle`, which cannot read private fields. */
-  protected static partsOf<Data, Result>(runs: Runs<Data, Result>) {
-    return { backend: runs.#backend, queue: runs.#queue, definition: runs.#definition };
   }
 
   /**
@@ -325,10 +320,7 @@ export class Runs<Data = unknown, Result = unknown> {
   streamResponse(key: string, request: Request, options?: RunStreamOptions): Response {
     return this.#backend.streamResponse(key, request, streamOptionsOf(options));
   }
-}
 
-/** What `runsOf` returns. Your tests may fake `Runs`, so new methods are added here. */
-export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Result> {
   /**
    * Deletes ended runs now, as if their `keepMs` were over, so their keys forget their ids too. It spares open runs, later ones, and
    * those that an open parent still needs. If it rejects, some runs may be left: call it again.
@@ -337,7 +329,7 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
   async remove(which: string | RunSelection): Promise<number> {
     if (typeof which === 'string') checkKey(which);
     else checkRemoval(which);
-    return await Runs.partsOf(this).backend.remove(which);
+    return await this.#backend.remove(which);
   }
 
   /**
@@ -348,21 +340,19 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
    */
   async check(settings: { readonly options?: unknown } = {}): Promise<CheckReport> {
     check('check', settings, ['options']);
-    const { backend, queue, definition } = Runs.partsOf(this);
-    const checkRuns = definition.runs?.check;
+    const { pipeline, topic } = this.#queue;
+    const checkRuns = this.#definition.runs?.check;
     if (checkRuns === undefined)
       throw new TypeError('check needs what defineWorkflow returns. A job is never replayed');
     const handler = 'options' in settings ? settings : undefined;
-    return await backend.check((source) =>
-      checkRuns({ pipeline: queue.pipeline, topic: queue.topic, source, handler }),
-    );
+    return await this.#backend.check((source) => checkRuns({ pipeline, topic, source, handler }));
   }
 }
 
 /** What `runsOf` returns for a workflow with `events`. */
 export interface TypedRuns<Events extends EventSchemas, Data = unknown, Result = unknown>
   extends RunsHandle<Data, Result> {
-  /** Like `Runs.send`, for one of the workflow's `events`. */
+  /** Like `RunsHandle.send`, for one of the workflow's `events`. */
   send<Type extends keyof Events & string>(
     key: string,
     type: Type,

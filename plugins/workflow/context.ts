@@ -1,7 +1,7 @@
 /** What a workflow's `run` gets: the types of its functions, and the error that a failed step throws. */
 
-import type { CloudEvent, EventInitOf, PluginLog, ReplyOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
-import type { Logging, StepCall, StepContext, StepRetry, Stored, WithGet } from '../runs/context.ts';
+import type { CloudEvent, ContextLog, EventInitOf, ReplyOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 import type { RunPlugin } from '../runs/definition.ts';
 import type { EventSchemas, ReceivedData } from '../runs/typed-events.ts';
 
@@ -31,9 +31,9 @@ export interface CallOptions<Reply = unknown> extends Pick<StepRetry, 'onExhaust
 }
 
 /** The options of `child`. */
-export interface ChildOptions<Result = unknown, Added = unknown> {
+export interface ChildOptions<Result = unknown> {
   /** Reverses a child that has finished, if the run fails or is cancelled, or no longer waits for it. Any other child undoes itself. */
-  undo?(result: Result | undefined, call: Added & WithGet<StepCall> & { readonly stepId: string }): unknown;
+  undo?(result: Result | undefined, call: StepCall & { readonly stepId: string }): unknown;
   /** Lets others send events to the child. Another open run with this key holds the parent until it ends. Default: a new key. */
   readonly key?: string | undefined;
   /** After this time the child is cancelled. Once it has ended, `run` gets a `StepError`. Default: no limit. */
@@ -54,20 +54,29 @@ export interface WaitOptions<Data = unknown> {
   readonly schema?: StandardSchema<unknown, Data> | undefined;
 }
 
-/** The basic part of `RunContext`. A function that needs no more is easy to test with a fake. */
-export interface WorkflowContext<Options = undefined> {
+/** What `race` resolves with: the name of the branch that settled first, and its value. */
+export type RaceResult<Branches extends Readonly<Record<string, () => unknown>>> = {
+  [Name in keyof Branches]: { readonly winner: Name; readonly value: Awaited<ReturnType<Branches[Name]>> };
+}[keyof Branches];
+
+/** The second argument of `run`, for your helper functions. `Data` is what `continueAsNew` takes. */
+export interface ProvidedContext<Options = undefined, Data = unknown> {
   /** The key of the run. */
   readonly key: string;
   /** The handler's `options` from the configuration. */
   readonly options: Options;
+  /** The workflow's `version` when this run began. */
+  readonly version: number;
   /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
   step<Result>(
     name: string,
-    action: (call: StepCall) => Result | PromiseLike<Result>,
+    action: (call: StepContext) => Result | PromiseLike<Result>,
     options?: StepOptions<NoInfer<Result>>,
   ): Promise<Stored<Result>>;
   /** Resolves after `ms`, also across restarts. */
   sleep(name: string, ms: number): Promise<void>;
+  /** Resolves at a time: a `Date`, milliseconds since 1970, or an RFC 3339 string. */
+  sleepUntil(name: string, time: Date | number | string): Promise<void>;
   /** Resolves with the key's next event of this type, even if that came before the call. */
   waitFor<Data = unknown>(
     type: string,
@@ -80,18 +89,6 @@ export interface WorkflowContext<Options = undefined> {
   ): Promise<(CloudEvent & { readonly data: Data }) | undefined>;
   /** Publishes an event exactly once, with its data as it is now. An undo can call it too. */
   emit<Topic extends TopicRef>(name: string, topic: Topic, event: EventInitOf<NoInfer<Topic>>): void;
-}
-
-/** `FullContext` without `race`, `show` and `version`. */
-export interface RunContext<Options = undefined> extends WorkflowContext<Options> {
-  /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
-  step<Result>(
-    name: string,
-    action: (call: StepContext) => Result | PromiseLike<Result>,
-    options?: StepOptions<NoInfer<Result>>,
-  ): Promise<Stored<Result>>;
-  /** Resolves at a time: a `Date`, milliseconds since 1970, or an RFC 3339 string. */
-  sleepUntil(name: string, time: Date | number | string): Promise<void>;
   /** Sends a request to a handler or a workflow, and resolves with its reply. If that fails, it throws a `StepError`. */
   call<Topic extends TopicRef>(
     name: string,
@@ -99,6 +96,17 @@ export interface RunContext<Options = undefined> extends WorkflowContext<Options
     event: EventInitOf<NoInfer<Topic>>,
     options?: CallOptions<ReplyOf<NoInfer<Topic>>>,
   ): Promise<ReplyOf<Topic>>;
+  /**
+   * Runs a workflow or a job, and resolves with its result. If that fails, it throws a `StepError`. This run owns
+   * the child: it cancels one that it no longer waits for, and never ends before it.
+   */
+  child<Data, Result>(
+    name: string,
+    definition: RunPlugin<Data, Result>,
+    ...rest: undefined extends Data
+      ? [data?: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>>]
+      : [data: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>>]
+  ): Promise<Result>;
   /**
    * Calls `each` for every item, `concurrency` (10) at a time, and resolves with the results in order. After a failure it
    * starts no more, and rejects once the running ones have ended.
@@ -108,21 +116,14 @@ export interface RunContext<Options = undefined> extends WorkflowContext<Options
     each: (item: Item, index: number) => Result | PromiseLike<Result>,
     options?: { readonly concurrency?: number | undefined },
   ): Promise<Result[]>;
+  /** Runs all branches, and settles like the first that does. The others are stopped, as by a cancel, but not undone. */
+  race<Branches extends Readonly<Record<string, () => unknown>>>(branches: Branches): Promise<RaceResult<Branches>>;
+  /** Stores JSON as the run's `shown`, for `stateOf` and the web page. */
+  show(json: unknown): void;
   /** The time of the run's latest progress, in milliseconds since 1970. It is the same in every replay. */
   now(): number;
-  /** Writes to the runtime's log, with the run's key. It is quiet in replays. */
-  readonly log: PluginLog;
-}
-
-/** What `race` resolves with: the name of the branch that settled first, and its value. */
-export type RaceResult<Branches extends Readonly<Record<string, () => unknown>>> = {
-  [Name in keyof Branches]: { readonly winner: Name; readonly value: Awaited<ReturnType<Branches[Name]>> };
-}[keyof Branches];
-
-/** The second argument of `run`, for your helper functions. `Data` is what `continueAsNew` takes. */
-export interface ProvidedContext<Options = undefined, Data = unknown> extends LiveContext<Options, Logging> {
   /** Writes to the app's log, with the pipeline and the run's key. It is quiet in replays. */
-  readonly log: Logging['log'];
+  readonly log: ContextLog;
   /**
    * Return its value from `run` to end this round, and begin the next with `data` and the current `version`. The run keeps its unread
    * events. Its steps are dropped, and can no longer be undone.
@@ -143,50 +144,6 @@ export interface TypedContext<Events extends EventSchemas, Options = undefined, 
     type: Type,
     options: WaitOptions<Received>,
   ): Promise<(CloudEvent & { readonly data: NoInfer<Received> }) | undefined>;
-}
-
-/** A `FullContext` with `child`, whose steps and undos can read live configuration with `get`. */
-export interface LiveContext<Options = undefined, Added = unknown> extends FullContext<Options> {
-  /**
-   * Runs a workflow or a job, and resolves with its result. If that fails, it throws a `StepError`. This run owns
-   * the child: it cancels one that it no longer waits for, and never ends before it.
-   */
-  child<Data, Result>(
-    name: string,
-    definition: RunPlugin<Data, Result>,
-    ...rest: undefined extends Data
-      ? [data?: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>, Added>]
-      : [data: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>, Added>]
-  ): Promise<Result>;
-  /** Sends a request to a handler or a workflow, and resolves with its reply. If that fails, it throws a `StepError`. */
-  call<Topic extends TopicRef>(
-    name: string,
-    topic: Topic,
-    event: EventInitOf<NoInfer<Topic>>,
-    options?: Omit<CallOptions, 'undo'> & Pick<ChildOptions<ReplyOf<NoInfer<Topic>>, Added>, 'undo'>,
-  ): Promise<ReplyOf<Topic>>;
-  /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
-  step<Result>(
-    name: string,
-    action: (call: Added & WithGet<StepContext>) => Result | PromiseLike<Result>,
-    options?: Omit<StepOptions, 'undo'> & {
-      /** See `StepOptions`. */
-      undo?(
-        result: Stored<NoInfer<Result>> | undefined,
-        call: Added & WithGet<StepCall> & { readonly stepId: string },
-      ): unknown;
-    },
-  ): Promise<Stored<Result>>;
-}
-
-/** All functions of `run`. */
-export interface FullContext<Options = undefined> extends RunContext<Options> {
-  /** The workflow's `version` when this run began, or 0. */
-  readonly version: number;
-  /** Runs all branches, and settles like the first that does. The others are stopped, as by a cancel, but not undone. */
-  race<Branches extends Readonly<Record<string, () => unknown>>>(branches: Branches): Promise<RaceResult<Branches>>;
-  /** Stores JSON as the run's `shown`, for `stateOf` and the web page. */
-  show(json: unknown): void;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** `defineWorkflow`: checks a definition, and turns it into a handler. */
 
-import type { EventOf, HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import type { HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { RunSetup } from '../../core/hooks/run-host.ts';
 import { RUN_SCHEMA } from '../compat/runs/old-records.ts';
 import { STOPPED_LABELS } from '../compat/workflow/unversioned.ts';
@@ -16,17 +16,9 @@ import {
   type StartEvent,
   schemasOf,
   WEEK_MS,
-  type WithLiveOnFailure,
 } from '../runs/definition.ts';
 import { type EventSchemas, faultInEvents, type IfDeclared } from '../runs/typed-events.ts';
-import type {
-  FullContext,
-  LiveContext,
-  ProvidedContext,
-  RunContext,
-  TypedContext,
-  WorkflowContext,
-} from './context.ts';
+import type { ProvidedContext, TypedContext } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
 import { expiryOf } from './life/expiry.ts';
 import { readerOf } from './reader.ts';
@@ -34,12 +26,15 @@ import type { Workflow } from './replay/replay.ts';
 import { attemptsOf } from './reports.ts';
 import { RUN_VIEW } from './view.ts';
 
-/** A definition whose `run` needs no more than a `FullContext`. */
-export interface WorkflowSettings<
+/** The argument of `defineWorkflow`. The compiler infers its type parameters. */
+export interface WorkflowOptions<
   Topic extends TopicRef = string,
   Options = undefined,
   Input = undefined,
   Result = unknown,
+  Context = ProvidedContext<Options>,
+  Events = EventSchemas,
+  Annotated = unknown,
 > extends RunSettings<Topic, Options, Input> {
   /** A whole number from 1. Raise it when you change the steps. Default 1. */
   readonly version?: number;
@@ -47,37 +42,10 @@ export interface WorkflowSettings<
   readonly cancelOn?: string;
   /** A start replaces the key's ended run. Default false. */
   readonly restart?: boolean;
-  /** Called again from the top after a restart or a deploy, so effects, time and randomness belong in steps. */
-  run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, context: FullContext<NoInfer<Options>>): Promise<Result>;
-}
-
-/** The argument of `defineWorkflow`. The compiler infers its type parameters. */
-export interface WorkflowOptions<
-  Topic extends TopicRef = string,
-  Options = undefined,
-  Input = undefined,
-  Result = unknown,
-  Context = LiveContext<Options>,
-  Events = EventSchemas,
-  Annotated = unknown,
-> extends Omit<WorkflowSettings<Topic, Options, Input, Result>, 'run'> {
   /** A schema for each type of event that a run takes. They type and check `send` and `waitFor`. Default: any type, with any data. */
   readonly events?: Events;
   /** Called again from the top after a restart or a deploy, so effects, time and randomness belong in steps. */
   run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>> & Annotated, context: Context): Promise<Result>;
-}
-
-/** A definition whose `run` needs no more than a `RunContext`. A test can call it with its own `WorkflowContext`. */
-export interface WorkflowDefinition<Topic extends TopicRef = string, Options = undefined>
-  extends Omit<WorkflowSettings<Topic, Options>, 'run'> {
-  readonly startOn: string;
-  /** Inside `run`, `Side` is any string, so the context is whole. A caller gets the default, and may leave parts out. */
-  run<Side extends string = 'caller'>(
-    event: EventOf<NoInfer<Topic>>,
-    context: (Record<string, RunContext<NoInfer<Options>>> & {
-      caller: RunContext<NoInfer<Options>> | WorkflowContext<NoInfer<Options>>;
-    })[Side],
-  ): Promise<ReplyInitOf<NoInfer<Topic>>>;
 }
 
 /**
@@ -136,7 +104,7 @@ export function defineWorkflow<
   Data = unknown,
   Spec = unknown,
 >(
-  definition: WithLiveOnFailure<
+  definition: Omit<
     WorkflowOptions<
       Topic,
       Options,
@@ -150,9 +118,9 @@ export function defineWorkflow<
       Events,
       Annotation<Topic, Input, Data, Spec>
     >,
-    Topic,
-    TypedInput<Topic, Input, Data, Spec>
-  >,
+    'onFailure'
+  > &
+    Pick<RunSettings<Topic, Options, TypedInput<Topic, Input, Data, Spec>>, 'onFailure'>,
 ): RunPlugin<StartData<Topic, TypedInput<Topic, Input, Data, Spec>>, Stored<Result>> &
   IfDeclared<Events, { readonly events: Events }, unknown> {
   const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version = 1, restart, events } = definition;
@@ -203,7 +171,7 @@ function faultIn({
   startOn = 'start',
   cancelOn,
   version = 1,
-}: Pick<WorkflowSettings, 'startOn' | 'cancelOn' | 'version'>): string | null {
+}: Pick<WorkflowOptions, 'startOn' | 'cancelOn' | 'version'>): string | null {
   if (cancelOn !== undefined && (typeof cancelOn !== 'string' || cancelOn === startOn))
     return 'needs an event type for cancelOn that differs from startOn';
   if (!(Number.isSafeInteger(version) && version >= 1))

@@ -11,13 +11,11 @@ import {
   type HandlerContext,
   NonRetryableError,
   type Task,
-  type TaskContext,
   type TaskOutcome,
   type Timer,
   type TypedResult,
   traceOf,
 } from '../../core/hooks/index.ts';
-import type { RunHost } from '../../core/hooks/run-host.ts';
 import { commandOfTimer } from '../compat/runs/timer-commands.ts';
 import type { StoredState } from '../compat/workflow/formats.ts';
 import { giveVersion } from '../compat/workflow/unversioned.ts';
@@ -25,7 +23,7 @@ import { applySettings, skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { carriesStart } from '../runs/carried-start.ts';
 import { isCommand, isCommandFor } from '../runs/commands.ts';
-import type { Provided } from '../runs/context.ts';
+import type { RunTask } from '../runs/context.ts';
 import { showsRefusal } from '../runs/refused-start.ts';
 import { hasEnded, idOf, ON_FAILURE } from '../runs/run-state.ts';
 import { catchRejections } from '../runs/scope.ts';
@@ -126,7 +124,7 @@ export class WorkflowHandler {
     return await this.#turn(call, (turn) => takeTimer(turn, timer, commandOfTimer(timer)));
   }
 
-  async runTask({ key, data }: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
+  async runTask({ key, data }: Task<TaskData>, task: RunTask): Promise<unknown> {
     const { signal, attempt, entries } = task;
     task.setPreparing?.(true);
     const state = stateIn(task);

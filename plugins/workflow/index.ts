@@ -1,6 +1,6 @@
 /** The entry point `threadkeeper/workflow`: jobs, and workflows as plain async functions. It uses only the public plugin API. */
 
-export { defineJob, type JobContext, type JobOptions, type JobSettings } from '../job/define.ts';
+export { defineJob, type JobContext, type JobOptions } from '../job/define.ts';
 export type { JobSchedule } from '../job/schedule.ts';
 export type {
   CancelOptions,
@@ -27,20 +27,16 @@ export type {
   UndoRecord,
   WorkflowRun,
 } from '../runs/run-state.ts';
-export { type Runs, type RunsHandle, runsOf, type TypedRuns } from '../runs/runs-of.ts';
+export { type RunsHandle, runsOf, type TypedRuns } from '../runs/runs-of.ts';
 export type { EventSchemas } from '../runs/typed-events.ts';
 export {
   type CallOptions,
   type ChildOptions,
-  type FullContext,
-  type LiveContext,
   type ProvidedContext,
   type RaceResult,
-  type RunContext,
   StepError,
   type StepOptions,
   type TypedContext,
   type WaitOptions,
-  type WorkflowContext,
 } from './context.ts';
-export { defineWorkflow, type WorkflowDefinition, type WorkflowOptions, type WorkflowSettings } from './define.ts';
+export { defineWorkflow, type WorkflowOptions } from './define.ts';

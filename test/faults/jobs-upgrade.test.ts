@@ -27,8 +27,8 @@ const { now } = Date;
 let directory: ReturnType<typeof makeTemporaryDirectory>;
 let before: { timeMs: number; runs: Record<string, workflow.WorkflowRun>; calls: string[] };
 let app: Runtime;
-let jobs: workflow.Runs;
-let parents: workflow.Runs;
+let jobs: workflow.RunsHandle;
+let parents: workflow.RunsHandle;
 let calls: string[];
 
 t.after.each(async () => {

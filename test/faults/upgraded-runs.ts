@@ -45,7 +45,7 @@ export function workflowsOf(
   return [define('versioned', { version: 1 }), define('plain', isUpgraded ? { version: 1 } : {})];
 }
 
-async function waitAsNamed(topic: string, { key, sleep, waitFor, call, map, race }: Workflow.FullContext) {
+async function waitAsNamed(topic: string, { key, sleep, waitFor, call, map, race }: Workflow.ProvidedContext) {
   const approval = async () => (await waitFor('approved')).data;
   const child = (partitionkey: string) =>
     call(partitionkey, topic, { type: 'start', partitionkey }, { cancelWith: 'cancel' });

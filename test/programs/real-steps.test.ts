@@ -6,7 +6,7 @@
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { defineJob, defineWorkflow, type LiveContext, type StepOptions } from 'threadkeeper/workflow';
+import { defineJob, defineWorkflow, type ProvidedContext, type StepOptions } from 'threadkeeper/workflow';
 import { runExample } from '../support/doc-examples/run-example.ts';
 import { manualPages, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -29,7 +29,7 @@ function afterQuery<Args extends unknown[]>(act: (...args: Args) => unknown) {
   };
 }
 
-function withQueries(context: LiveContext): object {
+function withQueries(context: ProvidedContext): object {
   const step = (name: string, action: () => unknown, options: StepOptions = {}) =>
     context.step(name, afterQuery(action), options.undo ? { ...options, undo: afterQuery(options.undo) } : options);
   return { ...context, step };

@@ -28,9 +28,9 @@ import { connect } from 'threadkeeper/client';
 import tracing from 'threadkeeper/opentelemetry';
 import { fields, text } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
-import { defineJob, type Runs, runsOf } from 'threadkeeper/workflow';
+import { defineJob, type RunsHandle, runsOf } from 'threadkeeper/workflow';
 const mail = defineJob({ name: 'mail', input: fields({ to: text() }), run: ({ data }) => data.to });
-const mails: Runs<{ to: string }, string> = runsOf(defineApp({ handlers: [mail] }), mail);
+const mails: RunsHandle<{ to: string }, string> = runsOf(defineApp({ handlers: [mail] }), mail);
 const imported = [defineApp, connect, tracing, fields, testTopology, mails] as const;
 const isTyped: unknown extends (typeof imported)[number] ? false : true = true;`;
 

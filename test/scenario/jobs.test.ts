@@ -2,7 +2,7 @@
 
 import { firstValueFrom } from 'rxjs';
 import { defineHandler } from '../../core/hooks/index.ts';
-import { defineJob, defineWorkflow, type Runs, runsOf } from '../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, type RunsHandle, runsOf } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { DiskStore } from '../../runtime/events/store/disk-store.ts';
@@ -30,7 +30,7 @@ t.after.each(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-async function open(use: 'log' | 'kafka'): Promise<Runs> {
+async function open(use: 'log' | 'kafka'): Promise<RunsHandle> {
   const directory = makeTemporaryDirectory('jobs');
   const broker = use === 'kafka' ? await startTestEnsemble({ replicas: 1, kafka: true }) : null;
   closers.push(
@@ -47,7 +47,7 @@ async function open(use: 'log' | 'kafka'): Promise<Runs> {
   return runsOf(app, job);
 }
 
-const fill = (jobs: Runs, length: number) => Promise.all(Array.from({ length }, () => jobs.start(0)));
+const fill = (jobs: RunsHandle, length: number) => Promise.all(Array.from({ length }, () => jobs.start(0)));
 
 for (const use of ['log', 'kafka'] as const)
   t(`over ${use}, a cancel covers unhandled starts and no later one, and a retry redrives a held call`, async () => {

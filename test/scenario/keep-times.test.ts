@@ -3,7 +3,14 @@
 import { type App, defineApp } from 'threadkeeper';
 import { NonRetryableError } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
-import { defineJob, defineWorkflow, type JobOptions, type RunPlugin, type Runs, runsOf } from 'threadkeeper/workflow';
+import {
+  defineJob,
+  defineWorkflow,
+  type JobOptions,
+  type RunPlugin,
+  type RunsHandle,
+  runsOf,
+} from 'threadkeeper/workflow';
 import { LabelIndex } from '../../core/events/labels/label-index.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -25,7 +32,7 @@ async function run({ data }: { readonly data?: unknown }): Promise<void> {
 const job = (keepMs?: JobOptions['keepMs']) => defineJob({ name: 'work', run, ...(keepMs && { keepMs }) });
 const flow = (keepMs?: number) => defineWorkflow({ name: 'work', version: 1, run, ...(keepMs && { keepMs }) });
 
-async function deploy(plugin: RunPlugin, day = 0): Promise<Runs> {
+async function deploy(plugin: RunPlugin, day = 0): Promise<RunsHandle> {
   await app?.stop();
   Date.now = () => now() + day * DAY;
   [lines, scans] = [[], 0];
@@ -35,14 +42,14 @@ async function deploy(plugin: RunPlugin, day = 0): Promise<Runs> {
   return runsOf(app, plugin);
 }
 
-async function finish(runs: Runs, count: number, data = 'ok'): Promise<void> {
+async function finish(runs: RunsHandle, count: number, data = 'ok'): Promise<void> {
   const one = async () => runs.result((await runs.start(data)).key).catch((error) => assert.is(error.reason, 'failed'));
   await Promise.all(Array.from({ length: count }, one));
 }
 
 const untilCovered = (count: number) =>
   eventually(() => lines.some((text) => text.includes(`also covers ${count} runs`)));
-const untilDone = (runs: Runs, count: number) => eventually(async () => (await runs.counts()).done === count);
+const untilDone = (runs: RunsHandle, count: number) => eventually(async () => (await runs.counts()).done === count);
 
 t.before.each(() => {
   [folder, app] = [makeTemporaryDirectory('keep-times'), undefined];

@@ -1,6 +1,6 @@
 /** A job's large data becomes text in the call, and stays text until `run` (E377). */
 
-import { defineJob, type Runs, runsOf } from '../../plugins/workflow/index.ts';
+import { defineJob, type RunsHandle, runsOf } from '../../plugins/workflow/index.ts';
 import { defineApp, joinRuntime } from '../../runtime/app/index.ts';
 import { testTopology } from '../../runtime/app/testing.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -65,7 +65,11 @@ let onRun = (_data: unknown): void => {};
 const save = defineJob({ name: 'save', run: ({ data }) => onRun(data) });
 
 /** It reads no run meanwhile, because a read may have to decode the events that the pipeline has not reached. */
-async function assertPasses(jobs: Runs, { count, most }: { count: number; most: number }, settle = async () => {}) {
+async function assertPasses(
+  jobs: RunsHandle,
+  { count, most }: { count: number; most: number },
+  settle = async () => {},
+) {
   await jobs.result((await jobs.start(null)).key);
   const arrived = new Set<string>();
   const allHaveRun = new Promise<void>((resolve) => {
@@ -127,7 +131,7 @@ t("the schema of input checks large data, and run gets the schema's output", asy
     Array.isArray(value) ? { value: { count: value.length } } : { issues: [{ message: 'expected rows' }] };
   const input = { '~standard': { version: 1, vendor: 'test', validate } } as const;
   const count = defineJob({ name: 'count', input, run: ({ data }) => data });
-  const jobs: Runs = runsOf(opened(await testTopology({ handlers: [count] })), count);
+  const jobs: RunsHandle = runsOf(opened(await testTopology({ handlers: [count] })), count);
   assert.equal(await jobs.result((await jobs.start(ROWS)).key), { count: ROWS.length });
   assert.match(await jobs.start(pageOf(1)).then(String, String), 'expected rows');
 });

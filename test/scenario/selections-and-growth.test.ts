@@ -1,7 +1,7 @@
 /** A decision tells earlier jobs from later ones by their offsets, which a growth or a move mixes up (E470). */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { defineJob, defineWorkflow, type Runs, runsOf } from '../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, type RunsHandle, runsOf } from '../../plugins/workflow/index.ts';
 import { LogTopic } from '../../runtime/events/move/log-topic.ts';
 import { OpenMarks } from '../../runtime/events/move/open-marks.ts';
 import { eventually } from '../support/eventually.ts';
@@ -19,7 +19,7 @@ const workflow = defineWorkflow({ name: 'resize', version: 1, run: (_, { step })
 
 let directory: ReturnType<typeof makeTemporaryDirectory>;
 let runtime: Awaited<ReturnType<typeof start>>;
-let jobs: Runs;
+let jobs: RunsHandle;
 let lines: string[];
 
 async function open(use: typeof job | typeof workflow = job, topic = 'resize'): Promise<void> {

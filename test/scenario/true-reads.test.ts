@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
-import { defineJob, type RunChange, type Runs, runsOf } from '../../plugins/workflow/index.ts';
+import { defineJob, type RunChange, type RunsHandle, runsOf } from '../../plugins/workflow/index.ts';
 import { type App, defineApp } from '../../runtime/app/index.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
@@ -71,7 +71,7 @@ async function timed<Result>(what: string, call: () => Promise<Result>): Promise
   return result;
 }
 
-async function assertTrue(jobs: Runs, key: string): Promise<void> {
+async function assertTrue(jobs: RunsHandle, key: string): Promise<void> {
   await jobs.start('unwanted', { key });
   for (const what of ['first get', 'next get']) assert.is((await timed(what, () => jobs.get(key)))?.phase, 'waiting');
   await timed('cancel', () => jobs.cancel(key));

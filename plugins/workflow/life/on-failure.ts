@@ -1,6 +1,6 @@
 /** A definition's `onFailure`, as the last step of a failed run. It needs no replay of `run`. */
 
-import type { Provided, StepContext } from '../../runs/context.ts';
+import type { StepContext } from '../../runs/context.ts';
 import { errorOf } from '../../runs/errors.ts';
 import { idOf, ON_FAILURE } from '../../runs/run-state.ts';
 import { StepError } from '../context.ts';
@@ -22,7 +22,7 @@ export function awaitsOnFailure(cached: CachedRun): boolean {
 
 export function onFailureStep({ run, services }: CachedRun): Step {
   const replay = new Replay(run, services);
-  const action = async (call: Provided<StepContext>): Promise<void> => {
+  const action = async (call: StepContext): Promise<void> => {
     await services.workflow.onFailure?.(errorOfRun(run.head), await replay.startingEvent(), call);
   };
   return new Step(replay, ON_FAILURE.name, action, { onExhausted: 'throw' });

@@ -153,7 +153,7 @@ export async function race(replay: Replay, given: Readonly<Record<string, () => 
   const hasBug = 'error' in outcome && !isDeclared(outcome.error);
   if (!hasBug) await closing;
   if ('error' in outcome) throw outcome.error;
-  // `FullContext.race` declares the result's type.
+  // `ProvidedContext.race` declares the result's type.
   return { winner, value: outcome.value } as never;
 }
 

@@ -8,7 +8,7 @@
 import { nextTick } from 'node:process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../../core/hooks/index.ts';
-import type { Provided, StepCall, StepRetry } from '../../runs/context.ts';
+import type { StepCall, StepRetry } from '../../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../../runs/errors.ts';
 import { dueTurn } from '../../runs/large-copies.ts';
 import { faultInName } from '../../runs/options.ts';
@@ -37,7 +37,7 @@ export interface Workflow {
   readonly events?: EventSchemas | undefined;
   readonly version: number;
   readonly restart?: boolean | undefined;
-  readonly onFailure?: ((error: Error, event: CloudEvent, call: Provided<StepCall>) => unknown) | undefined;
+  readonly onFailure?: ((error: Error, event: CloudEvent, call: StepCall) => unknown) | undefined;
   run(event: CloudEvent, context: Omit<ProvidedContext, 'options'>): unknown;
 }
 
@@ -76,7 +76,7 @@ export abstract class Request implements StepName {
     this.name = name;
     this.id = idOf(this);
     const plain = new Promise<never>((resolve, reject) => {
-      // The signatures of `RunContext` say what the value is.
+      // The signatures of `ProvidedContext` say what the value is.
       this.settle = (outcome) => ('error' in outcome ? reject(outcome.error) : resolve(outcome.value as never));
     });
     this.promise = new AwaitedPromise(plain, this.use);
@@ -151,7 +151,7 @@ export class Replay {
   readonly waiting: OpenWaits<Request>;
   /** The request that `run` has last continued from. */
   last: Request | undefined;
-  /** See `RunContext.now`. */
+  /** See `ProvidedContext.now`. */
   nowMs: number;
   /** Whether an earlier replay has continued from the same point without throwing. */
   isRepeating = false;

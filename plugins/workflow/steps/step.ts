@@ -25,7 +25,7 @@ import {
   skipped,
   taskOf,
 } from '../../runs/attempts.ts';
-import type { Provided, StepContext } from '../../runs/context.ts';
+import type { RunTask, StepContext } from '../../runs/context.ts';
 import { failureOf, messageOf, USAGE_CODE } from '../../runs/errors.ts';
 import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
@@ -41,7 +41,7 @@ const OPTIONS = [...RETRY_OPTIONS, 'undo', 'abortOnCancel', 'limiter'];
 /** What an HTTP header carries unchanged. */
 const HEADER_VALUE = /^[\t\x20-\x7e\x80-\xff]*(?<![\t ])$/;
 
-type Action = (context: Provided<StepContext>) => unknown;
+type Action = (context: StepContext) => unknown;
 
 export function step(replay: Replay, name: string, action: Action, options: StepOptions = {}): Promise<never> {
   const fault =
@@ -84,12 +84,7 @@ export class Step extends Request {
   }
 
   /** @param isLast  whether the run has ended meanwhile, and waits only for this attempt */
-  async attempt(
-    record: StoredStep,
-    task: Provided<TaskContext>,
-    attempts: number,
-    isLast: () => boolean,
-  ): Promise<unknown> {
+  async attempt(record: StoredStep, task: RunTask, attempts: number, isLast: () => boolean): Promise<unknown> {
     const { warn } = this.replay.services;
     const label = labelOf(record);
     try {
@@ -111,7 +106,7 @@ export class Step extends Request {
   }
 
   /** @returns the events that the undo has emitted */
-  async undo(record: StoredStep, task: Provided<TaskContext>, attempts: number): Promise<unknown> {
+  async undo(record: StoredStep, task: RunTask, attempts: number): Promise<unknown> {
     const { warn } = this.replay.services;
     const inside = `the undo of ${labelOf(record)}`;
     const stepId = record.kind !== undefined ? callIdOf(this.replay.run.head, record) : this.#idOf(record, 'step');
@@ -139,7 +134,7 @@ export class Step extends Request {
     return this.#caller.runInAsyncScope(() => scopes.run(scope, callWatched, task, async () => await act()));
   }
 
-  #contextOf(record: StoredStep, task: Provided<TaskContext>): Provided<StepContext> {
+  #contextOf(record: StoredStep, task: RunTask): StepContext {
     const { resumed: own } = task;
     const id = this.#idOf(record, record.undo === undefined ? 'step' : `undo${record.kind ?? ''}`);
     const resumed = own !== undefined || record.undo !== undefined ? own : copyOf(record.checkpoint);

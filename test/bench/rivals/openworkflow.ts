@@ -12,7 +12,7 @@ import { type Call, resultBytesOf, type Side, type Work } from '../commits/works
 
 const VERSION = '0.10.1';
 
-interface RunContext {
+interface ProvidedContext {
   readonly step: { run(options: { readonly name: string }, act: () => string): Promise<string> };
 }
 
@@ -32,7 +32,7 @@ export async function openWorkflowCall(path: string, dataDir: string, { steps = 
   const client = new OpenWorkflow({ backend: BackendSqlite.connect(join(dataDir, 'runs.db')) });
   const bytes = resultBytesOf(steps);
   let onReturn = (): void => {};
-  const workflow = client.defineWorkflow({ name: 'run' }, async ({ step }: RunContext) => {
+  const workflow = client.defineWorkflow({ name: 'run' }, async ({ step }: ProvidedContext) => {
     let sum = 0;
     for (let n = 0; n < steps; n += 1) sum += (await step.run({ name: `step ${n}` }, () => 'x'.repeat(bytes))).length;
     onReturn();

@@ -5,35 +5,15 @@
 import { EMPTY } from 'rxjs';
 import type { App, JoinedRuntime, PipelineStatus, Runtime, RuntimeOperations } from 'threadkeeper';
 import type { RemoteRuntime } from 'threadkeeper/client';
-import type {
-  CloudEvent,
-  ConfiguredPlugin,
-  HandlerContext,
-  Plugin,
-  PluginHost,
-  Tap,
-  TaskContext,
-} from 'threadkeeper/plugin';
+import type { ConfiguredPlugin, HandlerContext, Plugin, PluginHost, Tap, TaskContext } from 'threadkeeper/plugin';
 import type { TestTopology } from 'threadkeeper/testing';
-import {
-  defineJob,
-  type FullContext,
-  type JobContext,
-  type JobSettings,
-  type RunCounts,
-  type RunsRuntime,
-  runsOf,
-  type StepContext,
-  type WorkflowRun,
-  type WorkflowSettings,
-} from 'threadkeeper/workflow';
+import { defineJob, type RunCounts, type RunsRuntime, runsOf, type WorkflowRun } from 'threadkeeper/workflow';
 
 const unused = (): never => {
   throw new Error('this fake does not expect the call');
 };
 const log = { info: unused, warn: unused };
 const { signal } = new AbortController();
-declare const event: CloudEvent;
 
 const status: PipelineStatus = {
   ...{ name: 'mail', topic: 'mail', state: 'running', generator: 'running', generatorProblem: null },
@@ -82,24 +62,13 @@ export const pauses: Promise<void>[] = [
 ];
 export const pauseOptions: Parameters<App['pause']>[1] = { only: 'tasks' };
 
-const step: StepContext = { id: '1', attempt: 1, signal, write: unused, checkpoint: unused, resumed: undefined };
-const job: JobContext = { ...step, key: 'ada', options: undefined, log };
+const step = { id: '1', attempt: 1, signal, write: unused, checkpoint: unused, resumed: undefined };
 export const task: TaskContext = { ...step, entries: { get: unused, list: unused } };
 export const handler: HandlerContext = {
   ...{ pipeline: 'mail', topic: 'mail', directory: '.', log, signal, checkpoint: undefined },
   clock: { now: unused, elapsedMs: unused, wait: unused },
   watch: () => EMPTY,
 };
-const workflow: FullContext = {
-  ...{ key: 'ada', options: undefined, version: 1, log, now: unused, show: unused, emit: unused },
-  ...{ sleep: unused, sleepUntil: unused, waitFor: unused, call: unused, map: unused, race: unused },
-  step: async (_name, action) => JSON.parse(JSON.stringify(await action(step))),
-};
-
-declare const jobSettings: JobSettings;
-declare const workflowSettings: WorkflowSettings;
-await jobSettings.run(event, job);
-await workflowSettings.run(event, workflow);
 
 const ignored = { tap: unused };
 const steps = { for: () => ignored };

@@ -1,16 +1,14 @@
 /** A user's typed workflows. types.test.ts compiles this as it is, and once for each mistake. */
 
-import type { CloudEvent, StandardSchema, TopicRef } from 'threadkeeper/plugin';
+import type { CloudEvent, ReplyInitOf, StandardSchema, TopicRef } from 'threadkeeper/plugin';
 import {
   defineWorkflow,
-  type LiveContext,
   type ProvidedContext,
   type RunPlugin,
-  type Runs,
+  type RunsHandle,
   type RunsRuntime,
   runsOf,
   type TypedContext,
-  type WorkflowDefinition,
   type WorkflowOptions,
 } from 'threadkeeper/workflow';
 
@@ -25,7 +23,7 @@ interface Round {
   readonly month: number;
 }
 
-const waitForAny = ({ waitFor }: LiveContext) => waitFor('any');
+const waitForAny = ({ waitFor }: ProvidedContext) => waitFor('any');
 const waitForDue = async ({ waitFor }: TypedContext<typeof events>) => (await waitFor('due')).data.getTime();
 const nextRound = ({ continueAsNew }: ProvidedContext<undefined, Round>) => continueAsNew({ month: 2 });
 
@@ -42,7 +40,7 @@ const digest = defineWorkflow({
   onFailure: (_error, { data }) => data.month,
 });
 
-export async function talk(): Promise<Runs<Round, string>> {
+export async function talk(): Promise<RunsHandle<Round, string>> {
   const digests = runsOf(app, digest);
   await digests.start({ month: 1 });
   await digests.send('ada', 'comment', 'hello', { id: 'one', start: { data: { month: 4 } } });
@@ -67,7 +65,6 @@ export const earlierPrograms = {
       options,
       input,
       async run({ data }, context) {
-        context satisfies LiveContext<string>;
         context satisfies ProvidedContext<string, Round>;
         context.log.error(context.options.trim());
         await context.step('log', ({ log }) => log.error('text'));
@@ -79,5 +76,7 @@ export const earlierPrograms = {
   },
   genericInput: <Input extends StandardSchema>(options: WorkflowOptions<string, undefined, Input>) =>
     defineWorkflow(options),
-  genericTopic: <Topic extends TopicRef>(definition: WorkflowDefinition<Topic>) => defineWorkflow(definition),
+  genericTopic: <Topic extends TopicRef>(
+    definition: WorkflowOptions<Topic, undefined, undefined, ReplyInitOf<Topic>>,
+  ) => defineWorkflow(definition),
 };

@@ -8,7 +8,7 @@
 import { pathToFileURL } from 'node:url';
 import type { CloudEvent } from 'threadkeeper/plugin';
 import type { TestTopology, TestTopologyOptions, VirtualClock } from 'threadkeeper/testing';
-import type { Runs, WorkflowRun } from 'threadkeeper/workflow';
+import type { RunsHandle, WorkflowRun } from 'threadkeeper/workflow';
 import { Prng } from '../../simulation/prng.ts';
 import { entryFile } from '../../support/releases.ts';
 import { unchecked } from '../../support/unchecked.ts';
@@ -130,7 +130,7 @@ export class Scene {
   }
 
   /** Notes what `get` says, and for an ended run what `result` says. */
-  async readRun(runs: Pick<Runs, 'get' | 'result'>, key: string): Promise<void> {
+  async readRun(runs: Pick<RunsHandle, 'get' | 'result'>, key: string): Promise<void> {
     const run = await runs.get(key);
     const hasChanged = this.trace.noteChange(key, 'get', run && viewOf(run));
     if (!hasChanged || run === undefined || !['done', 'failed', 'cancelled'].includes(String(run.phase))) return;

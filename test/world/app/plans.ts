@@ -1,6 +1,6 @@
 /** The app's subscriptions. In each round, a plan is renewed, has a child write its bill, reads one note, and is closed. */
 
-import type { LiveContext, StepCall } from 'threadkeeper/workflow';
+import type { ProvidedContext, StepCall } from 'threadkeeper/workflow';
 import { billKeyOf, type Plan, type PlanPart, type Result } from '../auditor/history.ts';
 import { RETRY, TIMEOUT_MS } from './outside.ts';
 import type { Parts } from './program.ts';
@@ -51,7 +51,7 @@ export function defineBill(parts: Parts) {
   });
 }
 
-async function readNote({ race, waitFor, sleep }: LiveContext): Promise<string[]> {
+async function readNote({ race, waitFor, sleep }: ProvidedContext): Promise<string[]> {
   const first = await race({ note: () => waitFor('note'), due: () => sleep('due', WAIT_MS) });
   return first.winner === 'note' ? [first.value.id] : [];
 }

@@ -1,6 +1,6 @@
 /** The app's jobs and workflows. An order is charged, picks its items, may wait for an approval, hands over to a child, and is undone if it fails. */
 
-import type { LiveContext, StepCall } from 'threadkeeper/workflow';
+import type { ProvidedContext, StepCall } from 'threadkeeper/workflow';
 import {
   KEEP_MS,
   type Order,
@@ -124,12 +124,12 @@ export function defineShipping(parts: Parts) {
   });
 }
 
-async function isApprovedWithin(ms: number, { race, waitFor, sleep }: LiveContext): Promise<boolean> {
+async function isApprovedWithin(ms: number, { race, waitFor, sleep }: ProvidedContext): Promise<boolean> {
   const { winner } = await race({ approved: () => waitFor('approved'), late: () => sleep('deadline', ms) });
   return winner === 'approved';
 }
 
-function pickItems(parts: Parts, order: Order, { key, map, step }: LiveContext): Promise<number[]> {
+function pickItems(parts: Parts, order: Order, { key, map, step }: ProvidedContext): Promise<number[]> {
   const items = Array.from({ length: order.items ?? 0 }, (_, item) => item);
   const pick = (item: number) => (call: StepCall) =>
     actionOf(parts, { pipeline: 'order', key, order, item }, 'pick')(call).then(() => item);

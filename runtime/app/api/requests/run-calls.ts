@@ -57,8 +57,8 @@ async function handleOf(host: Runtime, pipeline: string) {
   const { topic } = await host.statusOf(pipeline);
   const rules = new OperatorRuns(host, { pipeline }).kind?.startRules;
   if (!rules) throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a workflow or a job`);
-  const { Runs } = await import('../../../../plugins/runs/runs-of.ts');
-  const runs = new Runs(host, { startOn: rules.startOn, runs: rules }, { pipeline, topic });
+  const { RunsHandle } = await import('../../../../plugins/runs/runs-of.ts');
+  const runs = new RunsHandle(host, { startOn: rules.startOn, runs: rules }, { pipeline, topic });
   return { runs, rules };
 }
 

@@ -1,7 +1,7 @@
 /** The oracle's random workflows, with children and undos, through events, cancels, retries, pauses, deploys and restarts. */
 
 import type { CloudEvent } from 'threadkeeper/plugin';
-import type { LiveContext, RunPlugin } from 'threadkeeper/workflow';
+import type { ProvidedContext, RunPlugin } from 'threadkeeper/workflow';
 import { Prng } from '../../../simulation/prng.ts';
 import { unchecked } from '../../../support/unchecked.ts';
 import type { Leaf, Tree } from '../../../unit/plugins/workflow/oracle.ts';
@@ -114,7 +114,7 @@ class Code {
     });
   }
 
-  async #visit({ owner, tree }: Order, context: LiveContext): Promise<unknown> {
+  async #visit({ owner, tree }: Order, context: ProvidedContext): Promise<unknown> {
     if (!('parts' in tree)) {
       const value = await this.#ask(owner, tree, context);
       if (tree.hasBug) throw new Error(ownMessage('a bug'));
@@ -129,7 +129,7 @@ class Code {
     return await parts[0]?.().catch((error) => (error instanceof StepError ? parts[1]?.() : Promise.reject(error)));
   }
 
-  async #ask(owner: string, leaf: Leaf, { step, call, child, sleep, waitFor }: LiveContext): Promise<unknown> {
+  async #ask(owner: string, leaf: Leaf, { step, call, child, sleep, waitFor }: ProvidedContext): Promise<unknown> {
     const { type, name, ms, root = { type, name, ms } } = leaf;
     const data = { owner, tree: root };
     const undo = (result: unknown): void => {

@@ -1,6 +1,12 @@
 /** Which `timeoutMs` and `retry` a job or a step has after a deploy (E472). */
 
-import { defineJob, defineWorkflow, type Runs, runsOf, type StepContext } from '../../../../plugins/workflow/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  type RunsHandle,
+  runsOf,
+  type StepContext,
+} from '../../../../plugins/workflow/index.ts';
 import { MapZnodes, type TestTopology, testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
@@ -37,14 +43,14 @@ const workflow = (retry: object, own: object = {}) =>
   });
 const KINDS = { job, workflow, 'step with options': (own: object) => workflow({}, own) };
 
-async function deploy(use: ReturnType<typeof job>, configured: object = {}): Promise<Runs> {
+async function deploy(use: ReturnType<typeof job>, configured: object = {}): Promise<RunsHandle> {
   await topology?.close();
   const pipelines = [{ name: 'w', topic: 'w', handler: { use, ...configured } }];
   topology = await testTopology({ ...kept, propagator: 'log', pipelines, realWaitMs: 0 });
   return runsOf(topology, use);
 }
 
-async function startInPause(runs: Runs, options: object = {}): Promise<void> {
+async function startInPause(runs: RunsHandle, options: object = {}): Promise<void> {
   await runs.pause();
   await runs.start(null, { key: 'k', ...options });
   await topology?.advance(MINUTE);

@@ -2,7 +2,7 @@
 
 import { CANCEL_ACTIONS, OUTCOME_ACTIONS } from '../../../../plugins/job/actions.ts';
 import type { Job } from '../../../../plugins/job/record.ts';
-import { defineJob, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineJob, type RunsHandle, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { takeViolations } from '../../../support/violations.ts';
@@ -12,7 +12,7 @@ const { end } = OUTCOME_ACTIONS;
 const { cancel } = CANCEL_ACTIONS;
 const mail = defineJob({ name: 'mail', run: ({ data }) => data });
 let topology: TestTopology;
-let mails: Runs;
+let mails: RunsHandle;
 
 function fixBugs(): void {
   OUTCOME_ACTIONS.end = end;

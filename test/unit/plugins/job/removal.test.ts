@@ -2,7 +2,13 @@
 
 import { lastValueFrom, toArray } from 'rxjs';
 import { NonRetryableError } from '../../../../core/hooks/index.ts';
-import { defineJob, defineWorkflow, type RunPlugin, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  type RunPlugin,
+  type RunsHandle,
+  runsOf,
+} from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -40,7 +46,7 @@ async function open(plugin: RunPlugin, ...others: RunPlugin[]) {
   return runsOf(topology, plugin);
 }
 
-const fill = (runs: Runs, prefix: string, length: number, data = 'ok') =>
+const fill = (runs: RunsHandle, prefix: string, length: number, data = 'ok') =>
   Promise.all(Array.from({ length }, (_, at) => runs.start(data, { key: `${prefix}${at}` })));
 const keysLeft = async () => (await collect(topology.states('work', { raw: true }))).map(({ key }) => key);
 

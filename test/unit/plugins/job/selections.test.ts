@@ -2,7 +2,7 @@
 
 import { firstValueFrom } from 'rxjs';
 import { RetryLaterError, UnavailableError } from '../../../../core/hooks/index.ts';
-import { defineJob, defineWorkflow, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, type RunsHandle, runsOf } from '../../../../plugins/workflow/index.ts';
 import { MapZnodes, type TestTopology, testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
@@ -30,12 +30,12 @@ const slow = (options: object = {}) =>
     },
   });
 
-async function open(job = slow(), propagator: string | { use: string; options: object } = 'log'): Promise<Runs> {
+async function open(job = slow(), propagator: string | { use: string; options: object } = 'log'): Promise<RunsHandle> {
   topology = await testTopology({ propagator, handlers: [job], realWaitMs: 0 });
   return runsOf(topology, job);
 }
 
-const fill = (jobs: Runs, prefix: string, length = MANY) =>
+const fill = (jobs: RunsHandle, prefix: string, length = MANY) =>
   Promise.all(Array.from({ length }, (_, at) => jobs.start(prefix, { key: `${prefix}${at}` })));
 
 for (const [name, options, propagator] of [

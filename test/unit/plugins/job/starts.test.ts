@@ -1,7 +1,13 @@
 /** `ifOpen`, waits that use no attempt, `keepMs` by outcome, and large values, on virtual time. */
 
 import { defineTopic, fields, NonRetryableError, number, RetryLaterError } from '../../../../core/hooks/index.ts';
-import { defineJob, defineWorkflow, type JobContext, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  type JobContext,
+  type RunsHandle,
+  runsOf,
+} from '../../../../plugins/workflow/index.ts';
 import { MapZnodes, type TestTopology, testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -12,7 +18,7 @@ const DAY = 24 * 60 * MINUTE;
 const k = { key: 'k' };
 
 let topology: TestTopology;
-let jobs: Runs;
+let jobs: RunsHandle;
 let restart: () => Promise<void>;
 /** The data of each call, and its minute. */
 let calls: string[];

@@ -4,7 +4,7 @@ import { fields, flag, NonRetryableError } from '../../../../core/hooks/index.ts
 import {
   defineJob,
   defineWorkflow,
-  type FullContext,
+  type ProvidedContext,
   type RunGroup,
   type RunPlugin,
   type RunsRuntime,
@@ -17,7 +17,7 @@ import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow, check');
 const DAY = 86_400_000;
-type Part = (context: FullContext) => unknown;
+type Part = (context: ProvidedContext) => unknown;
 
 let topology: TestTopology;
 let effects = 0;

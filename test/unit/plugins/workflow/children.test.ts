@@ -4,7 +4,7 @@ import { defineHandler, fields, NonRetryableError, type StandardSchema, text } f
 import {
   defineJob,
   defineWorkflow,
-  type LiveContext,
+  type ProvidedContext,
   type RunPlugin,
   runsOf,
   StepError,
@@ -18,7 +18,7 @@ const t = suite('plugins/workflow, children');
 const HOUR = 3_600_000;
 const KEY = 'acme/tea';
 type Handlers = NonNullable<NonNullable<Parameters<typeof testTopology>[0]>['handlers']>;
-type Code = (context: LiveContext) => Promise<unknown>;
+type Code = (context: ProvidedContext) => Promise<unknown>;
 
 let topology: TestTopology;
 let effects: string[];
@@ -86,7 +86,7 @@ const parent = async (): Promise<WorkflowRun> => unchecked(await orders().get(KE
 const childKey = async (topic = 'shipping') =>
   (await parent()).steps.find(({ child }) => child?.topic === topic)?.child?.key ?? '';
 const log = () => topology.lines.join('\n');
-const undoable = ({ step }: LiveContext, name: string) =>
+const undoable = ({ step }: ProvidedContext, name: string) =>
   step(name, () => act(name), { undo: () => act(`undo ${name}`) });
 const slow = (name: string) => topology.clock.wait(10_000, new AbortController().signal).then(() => act(name));
 const charged: Code = async (context) => [await undoable(context, 'charge'), await context.child('ship', shipping)];

@@ -3,7 +3,7 @@
 import { backendOf, queueOf } from '../../../../plugins/runs/backend-of.ts';
 import type { QueueRuntime } from '../../../../plugins/runs/queue.ts';
 import type { RunBeforeEvents } from '../../../../plugins/runs/reader.ts';
-import { defineWorkflow, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineWorkflow, type RunsHandle, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
@@ -20,7 +20,7 @@ const board = defineWorkflow({
 });
 
 let topology: TestTopology;
-let boards: Runs;
+let boards: RunsHandle;
 t.before.each(async () => {
   topology = await testTopology({ handlers: [board] });
   boards = runsOf(topology, board);

@@ -1,7 +1,13 @@
 /** `defineJob` and `runsOf` on virtual time. */
 
 import { fields, number } from '../../../../core/hooks/index.ts';
-import { defineJob, defineWorkflow, type JobContext, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  type JobContext,
+  type RunsHandle,
+  runsOf,
+} from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -17,7 +23,7 @@ const parent = defineWorkflow({
 });
 
 let topology: TestTopology;
-let jobs: Runs;
+let jobs: RunsHandle;
 let calls: unknown[];
 let isDown: boolean;
 t.after.each(() => topology.close());

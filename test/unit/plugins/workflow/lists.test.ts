@@ -7,7 +7,7 @@ import {
   defineWorkflow,
   type ListOptions,
   type RunPlugin,
-  type Runs,
+  type RunsHandle,
   runsOf,
 } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
@@ -50,7 +50,7 @@ const flow = defineWorkflow({
 });
 const other = defineJob({ name: 'other', retry, run: ({ data }, context) => work(data, context) });
 
-async function open(definition: RunPlugin): Promise<Runs> {
+async function open(definition: RunPlugin): Promise<RunsHandle> {
   topology = await testTopology({ handlers: [definition, other] });
   return runsOf(topology, definition);
 }
@@ -60,14 +60,14 @@ async function startMany(prefix: string, data: string, attributes = {}, count = 
   await topology.publish('w', Array.from({ length: count }, eventAt));
 }
 
-async function keysOf(runs: Runs, options: ListOptions, limit = Infinity): Promise<string[]> {
+async function keysOf(runs: RunsHandle, options: ListOptions, limit = Infinity): Promise<string[]> {
   const keys: string[] = [];
   for await (const { key } of runs.list(options)) if (keys.push(key) === limit) break;
   return keys;
 }
 
 /** A list without a phase uses no index of phases, so it is the measure for those with one. */
-async function assertListsAgree(runs: Runs): Promise<void> {
+async function assertListsAgree(runs: RunsHandle): Promise<void> {
   const all = await collect(runs.list());
   const counts = await runs.counts({ by: 'phase' });
   for (const phase of PHASES) {

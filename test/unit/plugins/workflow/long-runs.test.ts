@@ -4,11 +4,10 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { NonRetryableError } from '../../../../core/hooks/index.ts';
 import {
   defineWorkflow,
-  type RunContext,
+  type ProvidedContext,
   retryRun,
   type StepContext,
   StepError,
-  type WorkflowContext,
   type WorkflowRun,
 } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
@@ -17,7 +16,7 @@ import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow, long runs');
 const HOUR = 3_600_000;
-type Run = (context: RunContext) => Promise<unknown>;
+type Run = (context: ProvidedContext) => Promise<unknown>;
 
 let topology: TestTopology;
 let calls: string[];
@@ -43,7 +42,7 @@ const result = () =>
   topology.request('in', { type: 'start', partitionkey: 'k' }, { timeoutMs: 9 * HOUR }).catch(({ reason }) => reason);
 const problems = async () => Object.keys(await topology.countStates('flow', { by: 'problem' }));
 const slow = ({ signal }: StepContext) => topology.clock.wait(HOUR, signal);
-const undoable = ({ step }: RunContext, name: string) =>
+const undoable = ({ step }: ProvidedContext, name: string) =>
   step(name, () => calls.push(name), { undo: () => calls.push(`undo ${name}`) });
 
 t('a sleep beats a step of an hour, and the run ends after that step', async () => {
@@ -138,11 +137,9 @@ t('limits count the steps of one run, and the wait for them is not part of a tim
   );
 });
 
-t('a fake of the basic context compiles, and so do both types of code', async () => {
-  await open(async ({ key, options, sleep, waitFor, emit }) => {
-    const call = { id: 'id', attempt: 1, signal: AbortSignal.abort() };
-    const fake: WorkflowContext = { key, options, sleep, waitFor, emit, step: async (_, act) => unchecked(act(call)) };
-    const error: unknown = await fake.step('a', ({ id }) => new StepError('no', { step: 'a', code: id }));
+t("a StepError's code compiles as a string and as a number", async () => {
+  await open(async () => {
+    const error: unknown = new StepError('no', { step: 'a', code: 'id' });
     const textOf = (failed: StepError): string | undefined => failed.code;
     return error instanceof StepError && [error.code?.length, error.code === 11_000, textOf(error)];
   });

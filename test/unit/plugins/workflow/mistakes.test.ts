@@ -1,6 +1,6 @@
 /** Mistakes that are easy to make, and must be neither silent nor endless. */
 
-import { defineJob, defineWorkflow, type FullContext, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, type ProvidedContext, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -15,7 +15,7 @@ const job = defineJob({
 });
 const log = () => topology.lines.join('\n');
 
-async function start(run: (context: FullContext) => Promise<unknown>) {
+async function start(run: (context: ProvidedContext) => Promise<unknown>) {
   const flow = defineWorkflow({ name: 'flow', version: 1, run: (_, context) => run(context) });
   topology = await testTopology({ propagator: 'log', handlers: [flow, job] });
   const runs = runsOf(topology, flow);

@@ -5,7 +5,7 @@
  * In a burst, the calls come behind a bulk add, so the worker has not read them when they are compared.
  */
 
-import type { RunPhase, Runs } from '../../../../plugins/workflow/index.ts';
+import type { RunPhase, RunsHandle } from '../../../../plugins/workflow/index.ts';
 import { seededChance } from '../../../../runtime/testing/seeded-chance.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert } from '../../../support/suite.ts';
@@ -36,7 +36,7 @@ export class Calls {
 /** A worker, on a virtual clock or in a process of its own. A job returns its data, or fails, and has one attempt. */
 export interface World {
   readonly calls: Calls;
-  readonly jobs: Runs;
+  readonly jobs: RunsHandle;
   /** For delayed starts. */
   readonly delayMs: number;
   readonly bulkSize: number;
@@ -269,7 +269,7 @@ class Game {
     assert.equal([running, calls.count], [selected(({ phase }) => phase === 'running'), model.begins]);
     for (const counts of [await jobs.counts(), await jobs.counts({ by: 'phase' })])
       assert.equal(counts, Object.fromEntries(Object.keys(counts).map((phase) => [phase, model.in(phase).length])));
-    const listed = async (which: Parameters<Runs['list']>[0]): Promise<string[]> =>
+    const listed = async (which: Parameters<RunsHandle['list']>[0]): Promise<string[]> =>
       (await collect(jobs.list(which))).map(({ key, run }) => `${key} ${run.event?.data}`).sort();
     assert.equal(
       await listed({ status: 'running' }),

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { propertiesOf } from '../../../../plugins/runs/errors.ts';
-import type { RunContext } from '../../../../plugins/workflow/context.ts';
+import type { ProvidedContext } from '../../../../plugins/workflow/context.ts';
 import { keepEvent } from '../../../../plugins/workflow/life/early-events.ts';
 import { type Match, OpenWaits, sortedFields } from '../../../../plugins/workflow/replay/open-waits.ts';
 import { startReplay } from '../../../../plugins/workflow/replay/start-replay.ts';
@@ -85,7 +85,9 @@ async function countsOf(matches: readonly Record<string, unknown>[], taken: read
   run.setStart({ event: unchecked({}), output: 'same' });
   for (const [at, data] of taken.entries())
     Object.assign(run.begin({ kind: 'waitFor', name: 'a', nth: at + 1 }), { status: 'done', result: { data } });
-  const workflow = { run: (_: unknown, { waitFor }: RunContext) => matches.map((match) => waitFor('a', { match })) };
+  const workflow = {
+    run: (_: unknown, { waitFor }: ProvidedContext) => matches.map((match) => waitFor('a', { match })),
+  };
   const { requests } = await startReplay(run, unchecked({ workflow, log: {}, warn() {} }));
   return Array.from(requests.values(), ({ nth = 1 }) => nth);
 }

@@ -9,7 +9,7 @@ import { type CloudEvent, defineHandler, NonRetryableError } from '../../../../c
 import {
   defineJob,
   defineWorkflow,
-  type LiveContext,
+  type ProvidedContext,
   type RunPlugin,
   retryRun,
   runsOf,
@@ -94,7 +94,7 @@ class App {
     return `${day} ${name}`;
   }
 
-  async #visit({ day, tree }: Order, context: LiveContext): Promise<unknown> {
+  async #visit({ day, tree }: Order, context: ProvidedContext): Promise<unknown> {
     if (!('parts' in tree)) {
       const value = await this.#ask(day, tree, context);
       if (tree.hasBug) throw new Error('a bug');
@@ -107,7 +107,7 @@ class App {
     return await parts[0]?.().catch((error) => (error instanceof StepError ? parts[1]?.() : Promise.reject(error)));
   }
 
-  async #ask(day: string, leaf: Leaf, { step, call, child, sleep, waitFor }: LiveContext): Promise<unknown> {
+  async #ask(day: string, leaf: Leaf, { step, call, child, sleep, waitFor }: ProvidedContext): Promise<unknown> {
     const { type, name, ms, root = { type, name, ms } } = leaf;
     const data = { day, tree: root };
     const undo = (): void => {

@@ -5,7 +5,7 @@
 
 import { setImmediate } from 'node:timers/promises';
 import type { TaskOutcome, TaskSetting } from '../../../../core/hooks/index.ts';
-import type { RunContext } from '../../../../plugins/workflow/context.ts';
+import type { ProvidedContext } from '../../../../plugins/workflow/context.ts';
 import { WorkflowHandler } from '../../../../plugins/workflow/handler.ts';
 import type { TaskData } from '../../../../plugins/workflow/stored/records.ts';
 import { seededChance } from '../../../../runtime/testing/seeded-chance.ts';
@@ -81,7 +81,7 @@ function scriptOf(random: () => number): Script {
 }
 
 /** @returns everything that it saw, in order */
-async function interpret(root: Node, context: RunContext, effects: string[]): Promise<unknown> {
+async function interpret(root: Node, context: ProvidedContext, effects: string[]): Promise<unknown> {
   const seen: unknown[] = [];
   const visit = async (node: Node | undefined): Promise<unknown> => {
     const value = node === undefined ? null : 'parts' in node ? await branch(node) : await leaf(node);
@@ -124,7 +124,7 @@ async function interpret(root: Node, context: RunContext, effects: string[]): Pr
   return [...seen];
 }
 
-async function raceInLoop({ waitFor, sleep, step }: RunContext, name: string, timeoutMs: number | undefined) {
+async function raceInLoop({ waitFor, sleep, step }: ProvidedContext, name: string, timeoutMs: number | undefined) {
   const taken = [];
   for (let round = 0; round < 3; round += 1) {
     taken.push((await Promise.race([waitFor(name, { timeoutMs }), sleep(name, 4)]))?.data);
@@ -157,7 +157,7 @@ class Model {
   #started = 0;
 
   constructor(root: Node, mode: Mode, random: () => number) {
-    const run = (_: unknown, context: RunContext) => interpret(root, context, this.effects);
+    const run = (_: unknown, context: ProvidedContext) => interpret(root, context, this.effects);
     const workflow = {
       name: 'random',
       startOn: 'start',

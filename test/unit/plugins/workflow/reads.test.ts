@@ -13,7 +13,7 @@ import {
   defineWorkflow,
   type RunChange,
   type RunPlugin,
-  type Runs,
+  type RunsHandle,
   runsOf,
 } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
@@ -56,12 +56,12 @@ const flow = defineWorkflow({
   },
 });
 
-async function open(definition: RunPlugin, propagator = 'log'): Promise<Runs> {
+async function open(definition: RunPlugin, propagator = 'log'): Promise<RunsHandle> {
   topology = await testTopology({ propagator, handlers: [definition] });
   return runsOf(topology, definition);
 }
 const failure = (promise: Promise<unknown>) => promise.then(() => 'no failure', String);
-const typesOf = (runs: Runs, options = {}) => {
+const typesOf = (runs: RunsHandle, options = {}) => {
   const seen: string[] = [];
   runs.stream('k', options).subscribe(({ type, data }) => seen.push(data === null ? type : `${type} ${data}`));
   return seen;

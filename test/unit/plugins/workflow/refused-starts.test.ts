@@ -1,6 +1,6 @@
 /** A start that the worker's schema refuses, as when an old web process sends it. */
 
-import { defineJob, defineWorkflow, type Runs, retryRun, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, type RunsHandle, retryRun, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -10,7 +10,7 @@ const MINUTE = 60_000;
 const k = { key: 'k' };
 
 let topology: TestTopology;
-let runs: Runs;
+let runs: RunsHandle;
 let isFixed: boolean;
 t.after.each(() => topology.close());
 

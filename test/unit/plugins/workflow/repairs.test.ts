@@ -1,12 +1,12 @@
 /** What a retry with a version repairs, and when a transforming `input` holds a round. */
 
-import { defineWorkflow, type FullContext, runsOf, type StepContext } from '../../../../plugins/workflow/index.ts';
+import { defineWorkflow, type ProvidedContext, runsOf, type StepContext } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow, repairs');
-type Code = (context: FullContext) => Promise<unknown>;
+type Code = (context: ProvidedContext) => Promise<unknown>;
 
 let topology: TestTopology;
 let effects: string[];
@@ -24,7 +24,7 @@ const flowOf = (version: number, code: Code) =>
 const orders = () => runsOf(topology, flowOf(1, broken));
 const phase = async (key = 'tea') => (await orders().get(key))?.phase;
 const after = (action: Promise<unknown>) => action.then(() => topology.advance(10_000));
-const undoable = ({ step }: FullContext, name: string, action?: (call: StepContext) => unknown) =>
+const undoable = ({ step }: ProvidedContext, name: string, action?: (call: StepContext) => unknown) =>
   step(name, action ?? (() => effects.push(name)), { undo: () => effects.push(`undo ${name}`) });
 
 function ship({ id }: StepContext): void {

@@ -8,7 +8,13 @@ import {
   plainRecord,
   type TopicRef,
 } from '../../../../core/hooks/index.ts';
-import { defineJob, defineWorkflow, type RunPlugin, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  type RunPlugin,
+  type RunsHandle,
+  runsOf,
+} from '../../../../plugins/workflow/index.ts';
 import { MapZnodes, type TestTopology, testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -19,7 +25,7 @@ const REUSED = /its id "a" was used before, with other data/;
 const key = 'k';
 
 let topology: TestTopology;
-let runs: Runs;
+let runs: RunsHandle;
 /** With the same seed, as most tests of users do. */
 let restart: (definition?: RunPlugin) => Promise<void>;
 let calls: unknown[];

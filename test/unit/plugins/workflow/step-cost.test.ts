@@ -1,7 +1,7 @@
 /** What one step costs: how often its result passes through JSON, and how often a waiting caller has the run read. */
 
 import { copyOfParsed, plainSizeOf } from '../../../../plugins/runs/plain-json.ts';
-import { defineWorkflow, type FullContext, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineWorkflow, type ProvidedContext, type RunsHandle, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { UnhandledEvents } from '../../../../runtime/pipelines/keys/unhandled/unhandled-events.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -23,7 +23,7 @@ t.after.each(async () => {
   topology = undefined;
 });
 
-async function start(run: (context: FullContext) => Promise<unknown>): Promise<Runs> {
+async function start(run: (context: ProvidedContext) => Promise<unknown>): Promise<RunsHandle> {
   const flow = defineWorkflow({ name: 'flow', version: 1, restart: true, run: (_, context) => run(context) });
   topology = await testTopology({ propagator: 'log', handlers: [flow] });
   const runs = runsOf(topology, flow);

@@ -1,14 +1,14 @@
 /** A wait that has lost a `Promise.race` can take the event of a later wait. Its run is then held before it ends. */
 
 import { NonRetryableError } from '../../../../core/hooks/index.ts';
-import { defineWorkflow, type FullContext, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineWorkflow, type ProvidedContext, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('plugins/workflow, swallowed events');
 const HOUR = 3_600_000;
 /** Resolves with the approval, or with undefined. */
-type Approval = (context: FullContext) => Promise<unknown>;
+type Approval = (context: ProvidedContext) => Promise<unknown>;
 
 let topology: TestTopology;
 let approval: Approval;
@@ -29,7 +29,7 @@ const flow = defineWorkflow({
 const CONFIG = { propagator: 'log', topics: { out: {} }, handlers: [flow] };
 const runs = () => runsOf(topology, flow);
 const seen = async () => [(await runs().get('k'))?.status, refunds, topology.events('out').length];
-const helper = async ({ waitFor }: FullContext) => await waitFor('ok');
+const helper = async ({ waitFor }: ProvidedContext) => await waitFor('ok');
 
 async function play(given: Approval, ending: 'fail' | 'return', approvedAtHours: readonly number[]): Promise<void> {
   [approval, refunds] = [given, 0];

@@ -1,7 +1,7 @@
 /** A workflow's `events` at run time. `programs/types` has what the compiler says. */
 
 import type { StandardSchema } from '../../../../core/hooks/index.ts';
-import { defineWorkflow, type EventSchemas, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineWorkflow, type EventSchemas, type RunsHandle, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
@@ -46,7 +46,7 @@ t('waitFor gets the output of the schema, which transforms the data once', async
 });
 
 t('send rejects an unknown type and invalid data, and stores nothing', async () => {
-  const loans: Runs = runsOf(topology, loan);
+  const loans: RunsHandle = runsOf(topology, loan);
   for (const type of ['payed', 'constructor', 'start'])
     await assert.rejects(loans.send('ada', type, 5), /needs a type from the workflow's events \(paid, closed\)/);
   for (const data of ['five', undefined])
@@ -55,7 +55,7 @@ t('send rejects an unknown type and invalid data, and stores nothing', async () 
 });
 
 t('with start, send checks its event in the same way', async () => {
-  const loans: Runs = runsOf(topology, loan);
+  const loans: RunsHandle = runsOf(topology, loan);
   const options = { start: { data: 'usual' } };
   await assert.rejects(loans.send('ada', 'payed', 5, options), /needs a type from the workflow's events/);
   await assert.rejects(loans.send('ada', 'paid', 'five', options), /expected number/);

@@ -2,7 +2,7 @@
 
 import { NonRetryableError, UnavailableError } from 'threadkeeper/plugin';
 import { MapZnodes, type TestTopology, testTopology } from 'threadkeeper/testing';
-import { defineJob, defineWorkflow, type RunContext, runsOf } from 'threadkeeper/workflow';
+import { defineJob, defineWorkflow, type ProvidedContext, runsOf } from 'threadkeeper/workflow';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('plugins/workflow, unbegun steps');
@@ -14,7 +14,7 @@ t.before.each(() => {
 });
 t.after.each(() => topology.close());
 
-function charge({ key, step }: Pick<RunContext, 'key' | 'step'>, work = (): unknown => null, options = {}) {
+function charge({ key, step }: Pick<ProvidedContext, 'key' | 'step'>, work = (): unknown => null, options = {}) {
   const action = () => {
     calls.push(`charge ${key}`);
     return work();
@@ -24,7 +24,7 @@ function charge({ key, step }: Pick<RunContext, 'key' | 'step'>, work = (): unkn
 
 const slowly = () => topology.clock.wait(5000, new AbortController().signal);
 
-async function open(run: (context: RunContext) => Promise<unknown>, definition: object, config: object = {}) {
+async function open(run: (context: ProvidedContext) => Promise<unknown>, definition: object, config: object = {}) {
   const order = defineWorkflow({ name: 'order', ...definition, run: (_, context) => run(context) });
   topology = await testTopology({ handlers: [order], realWaitMs: 0, ...config });
   return runsOf(topology, order);

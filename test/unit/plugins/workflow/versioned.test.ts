@@ -11,12 +11,9 @@ import {
 import {
   defineJob,
   defineWorkflow,
-  type FullContext,
-  type RunContext,
+  type ProvidedContext,
   retryRun,
   type StepContext,
-  type WorkflowContext,
-  type WorkflowDefinition,
   type WorkflowRun,
 } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
@@ -25,7 +22,7 @@ import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow, versioned');
 const HOUR = 3_600_000;
-type Run = (context: FullContext, data: unknown) => Promise<unknown>;
+type Run = (context: ProvidedContext, data: unknown) => Promise<unknown>;
 
 let topology: TestTopology;
 let calls: unknown[];
@@ -81,7 +78,7 @@ const ask = (data?: unknown, more = {}) =>
   topology.request('in', { type: 'start', partitionkey: 'k', data, ...more }).catch(({ message }) => message);
 const wait = (ms: number) => topology.clock.wait(ms, new AbortController().signal);
 const log = () => topology.lines.join('\n');
-const undoable = ({ step }: RunContext, name: string) =>
+const undoable = ({ step }: ProvidedContext, name: string) =>
   step(name, () => calls.push(name), { undo: () => calls.push(`undo ${name}`) });
 const failedWork = () => topology.status().pipelines.flatMap(({ name, work }) => (work?.failed ? name : []));
 const due = { type: 'due', partitionkey: 'b' };
@@ -612,39 +609,6 @@ t('each tick starts a run with keyPerTick, and the start names what a schedule o
   assert.not.match(log(), /pipeline good/);
   await topology.advance(2 * HOUR);
   assert.equal(await topology.countStates('flow', { by: 'status' }), { done: 2 });
-});
-
-t("a test's own context compiles, in both its earlier forms", async () => {
-  const definition: WorkflowDefinition = {
-    name: 'old',
-    startOn: 'go',
-    run: async (_, { key, now }) => (key === 'basic' ? key : now()),
-  };
-  const unused = () => fail(new Error('unused'));
-  const basic: WorkflowContext = {
-    key: 'basic',
-    options: undefined,
-    step: unused,
-    sleep: unused,
-    waitFor: unused,
-    emit: unused,
-  };
-  const whole: RunContext = {
-    ...basic,
-    key: 'k',
-    step: unused,
-    sleepUntil: unused,
-    call: unused,
-    map: unused,
-    now: () => 1,
-    log: console,
-  };
-  const derived: Parameters<WorkflowDefinition['run']>[1] = whole;
-  const annotated: WorkflowDefinition = { ...definition, run: async (_, context: RunContext) => context.key };
-  const event = unchecked<Parameters<WorkflowDefinition['run']>[0]>({});
-  await open(async () => [defineWorkflow(definition), defineWorkflow(annotated)]);
-  assert.equal(await definition.run(event, { ...basic, sleep: async (name) => void name.trim() }), 'basic');
-  assert.equal([await definition.run(event, derived), await definition.run(event, { ...whole, now: () => 2 })], [1, 2]);
 });
 
 for (const settings of [{}, { restart: true }])

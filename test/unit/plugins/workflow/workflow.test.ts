@@ -9,10 +9,10 @@ import {
 } from '../../../../core/hooks/index.ts';
 import {
   defineWorkflow,
+  type ProvidedContext,
   retryRun,
   StepError,
-  type WorkflowContext,
-  type WorkflowDefinition,
+  type WorkflowOptions,
   type WorkflowRun,
 } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
@@ -21,7 +21,7 @@ import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow');
 const [HOUR, DAY] = [3_600_000, 86_400_000];
-type Run = (context: WorkflowContext) => Promise<unknown>;
+type Run = (context: ProvidedContext) => Promise<unknown>;
 
 let topology: TestTopology;
 let calls: string[];
@@ -29,7 +29,7 @@ let calls: string[];
 let code: Run;
 t.after.each(() => topology?.close());
 
-async function open(run: Run, more: Partial<WorkflowDefinition> = {}, handler: object = {}): Promise<void> {
+async function open(run: Run, more: Partial<WorkflowOptions> = {}, handler: object = {}): Promise<void> {
   [calls, code] = [[], run];
   const base = { name: 'flow', startOn: 'start', cancelOn: 'cancel' };
   await openWith({ use: defineWorkflow({ ...base, run: (_event, context) => code(context), ...more }), ...handler });
@@ -58,7 +58,7 @@ async function hold(): Promise<string> {
 const retry = () => retryRun(topology, 'flow', 'k');
 const letters = () => topology.deadLetters('flow').map(({ cause }) => cause.message);
 const note = (text: string) => () => void calls.push(text);
-const undoable = ({ step }: WorkflowContext, name: string) =>
+const undoable = ({ step }: ProvidedContext, name: string) =>
   step(name, () => calls.push(name), { undo: (count) => calls.push(`undo ${name} ${count}`) });
 const never = () => new Promise<never>(() => {});
 

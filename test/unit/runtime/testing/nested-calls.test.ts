@@ -1,4 +1,4 @@
-import { defineJob, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineJob, type RunsHandle, runsOf } from '../../../../plugins/workflow/index.ts';
 import { testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
@@ -20,7 +20,7 @@ t('a job can start, await and cancel other jobs', async () => {
     },
   });
   const topology = await testTopology({ handlers: [job] });
-  const jobs: Runs = runsOf(topology, job);
+  const jobs: RunsHandle = runsOf(topology, job);
   try {
     await jobs.start('parent', { delayMs: 1000 });
     await topology.advance(86_400_000);
