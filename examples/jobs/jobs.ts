@@ -12,7 +12,7 @@ export const thumbnails = defineJob({
   concurrency: 4,
   limits: { perTenant: { concurrent: 2 } },
   retry: { attempts: 3, delayMs: 200 },
-  keepMs: { done: 86_400_000, failed: 30 * 86_400_000 },
+  keepMs: { done: 86_400_000 },
   async run({ data }, { signal, write }) {
     const files = [];
     for (const width of WIDTHS) {

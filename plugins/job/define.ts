@@ -60,7 +60,7 @@ export interface JobOptions<
   readonly schedule?: string | readonly JobSchedule<NoInfer<StartData<Topic, Input>>>[] | undefined;
   /**
    * How long an ended job is kept, or that time for each outcome. It may be `Infinity`. A cancelled job counts as `done`. If you lower
-   * it, that also covers the jobs that have already ended. Default: a week.
+   * it, that also covers the jobs that have already ended. Default: a week, but a failed job stays until you remove it.
    */
   readonly keepMs?: number | { readonly done?: number | undefined; readonly failed?: number | undefined };
   /**
@@ -157,10 +157,10 @@ export function defineJob<
 
 type OwnOptions = Pick<JobOptions, 'retry' | 'keepMs' | 'timeoutMs' | 'ifOpen'>;
 
-function keepTimesOf(options: OwnOptions, defaultMs = WEEK_MS): KeepTimes {
-  const { keepMs = defaultMs } = options;
-  if (typeof keepMs !== 'object') return { done: keepMs, failed: keepMs };
-  return { done: keepMs?.done ?? defaultMs, failed: keepMs?.failed ?? defaultMs };
+/** A failed job is work that is not done, so it stays as a dead letter does. */
+function keepTimesOf({ keepMs = {} }: OwnOptions, defaultMs = WEEK_MS): KeepTimes {
+  const { done, failed } = typeof keepMs === 'object' ? { ...keepMs } : { done: keepMs, failed: keepMs };
+  return { done: done ?? defaultMs, failed: failed ?? Infinity, dismissed: failed ?? defaultMs };
 }
 
 function faultIn(options: OwnOptions): string | null {

@@ -171,7 +171,8 @@ export class JobHandler {
     if (name === 'forget') {
       const { record } = await load(call, 'without result');
       const latest = this.#look(record);
-      if (latest?.job === undefined || forgetAtMs(latest, this.#definition.keepMs) !== undefined) return FORGOTTEN;
+      if (latest?.job === undefined || (forgetAtMs(latest, this.#definition.keepMs) ?? Infinity) < Infinity)
+        return FORGOTTEN;
     }
     return await this.#apply(call, { type: 'look' });
   }

@@ -140,8 +140,8 @@ function problemOf({ phase, error = 'failed', onFailure }: Job): string | undefi
   return onFailure?.status === 'failed' ? `onFailure failed: ${onFailure.error}` : error;
 }
 
-/** How long an ended job is kept. */
-export type KeepTimes = Readonly<Record<'done' | 'failed', number>>;
+/** How long an ended job is kept. `dismissed` is for a failure that you have cancelled, or that a dead letter has. */
+export type KeepTimes = Readonly<Record<'done' | 'failed' | 'dismissed', number>>;
 
 /** `continue` ends a delay, `forget` removes the key, and `expire` removes the outcomes of replaced jobs. */
 export function timersOf(record: JobRecord, keepMs: KeepTimes): Record<string, TimerSetting | null> {
@@ -155,9 +155,10 @@ export function timersOf(record: JobRecord, keepMs: KeepTimes): Record<string, T
 
 /** Undefined while the key has an open job. */
 export function forgetAtMs({ job, refusal }: JobRecord, keepMs: KeepTimes): number | undefined {
-  const ofRefusal = refusal && refusal.atMs + keepMs.failed;
+  const ofRefusal = refusal && refusal.atMs + keepMs.dismissed;
   if (job === undefined) return ofRefusal;
   if (!isEnd(job.phase)) return undefined;
-  const hasFailed = job.phase === 'failed' || job.run?.status === 'failed';
-  return Math.max((job.endedAtMs ?? job.startedAtMs) + (hasFailed ? keepMs.failed : keepMs.done), ofRefusal ?? 0);
+  const unlessFailed = job.run?.status === 'failed' ? keepMs.dismissed : keepMs.done;
+  const keptMs = job.phase === 'failed' ? keepMs.failed : unlessFailed;
+  return Math.max((job.endedAtMs ?? job.startedAtMs) + keptMs, ofRefusal ?? 0);
 }

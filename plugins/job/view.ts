@@ -40,6 +40,7 @@ export function expiryOf(keepMs: KeepTimes): RunExpiry {
       const { record } = loadViewed(key);
       return record && forgetAtMs(record, keepMs);
     },
+    isKept: (key) => keepMs.failed === Infinity && key.labels.status === 'failed',
     endedAtMsOf(key) {
       const { job, next, refusal } = loadViewed(key).record ?? {};
       if (job === undefined) return refusal?.atMs;

@@ -223,7 +223,7 @@ function append<Item>(list: Item[], item: Item): number {
 
 function readerFor({ name, startOn, ifOpen, cancelOn, version, restart }: ReadSettings) {
   if (ifOpen === undefined) return workflowReaderOf({ name, startOn, cancelOn, version, restart });
-  const keepMs = { done: WEEK_MS, failed: WEEK_MS };
+  const keepMs = { done: WEEK_MS, failed: Infinity, dismissed: WEEK_MS };
   return jobReaderOf({ name, startOn, ifOpen, keepMs, retry: {}, timeoutMs: undefined, hasOnFailure: false });
 }
 

@@ -88,7 +88,7 @@ export class ExpirySweep {
     const { due, nextMs } = this.#takeDue(wallMs);
     const page: Expiry[] = [];
     for (const one of due) {
-      if (deleter.isIdle(one.key) && deleter.endedAtMsOf(one.key) !== undefined) page.push(one);
+      if (deleter.isIdle(one.key) && deleter.mayExpire(one.key)) page.push(one);
       else intake.scheduler.timers.set(one, one.dueMs);
     }
     if (page.length === 0) {

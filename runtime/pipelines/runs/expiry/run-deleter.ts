@@ -6,6 +6,7 @@
  */
 
 import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
+import type { ViewedKey } from '../../../../core/events/entries/state-view.ts';
 import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
@@ -50,9 +51,18 @@ export class RunDeleter {
 
   /** Undefined unless the key has an ended run. Call it inside a step of the store, like `isIdle`. */
   endedAtMsOf(key: string): number | undefined {
-    const { intake, kind } = this.#options;
+    return this.#ask(key, this.#options.kind.expiry.endedAtMsOf);
+  }
+
+  /** Whether the key's timer may delete it without a call of the handler. */
+  mayExpire(key: string): boolean {
+    const { isKept, endedAtMsOf } = this.#options.kind.expiry;
+    return this.#ask(key, (viewed) => !isKept?.(viewed) && endedAtMsOf(viewed) !== undefined) === true;
+  }
+
+  #ask<Answer>(key: string, question: (key: ViewedKey) => Answer): Answer | undefined {
     try {
-      return intake.store.mirror.read((records) => kind.expiry.endedAtMsOf(committedKey(records, key)));
+      return this.#options.intake.store.mirror.read((records) => question(committedKey(records, key)));
     } catch (error) {
       // A state that was edited by hand is left to the handler, which reports it. Any other error is the store's.
       if (error instanceof TypeError) return undefined;
