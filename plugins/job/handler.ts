@@ -95,7 +95,7 @@ export class JobHandler {
     if (event.type === this.#definition.startOn) return this.#onStart(event, call);
     if (isCommand(event) && !isCommandFor(call, pipelineNames)) return {};
     const command = commandOf(call);
-    if (command === null) return this.#onOtherEvent(event, call);
+    if (command === null) return this.#refuseOtherEvent(event);
     if (isOwned(event)) return this.#onParent(call, command);
     if (command.type === 'retry' && command.conditions.endsBackoff) return this.#retryNow(call, command);
     return this.#apply(call, command, ({ replies, hasActed = false }) => {
@@ -150,13 +150,9 @@ export class JobHandler {
     return originalOf(record, call.event, this.#definition, this.#context.clock.now()) !== undefined;
   }
 
-  #onOtherEvent(event: CloudEvent, call: JobCall): TypedResult {
+  #refuseOtherEvent(event: CloudEvent): never {
     const [expected, found] = [this.#definition.startOn, event.type].map((type) => JSON.stringify(type));
-    const { status } = call.labels;
-    if (status !== 'done' && status !== 'cancelled')
-      throw new UsageError(`a job takes only events of the type ${expected}, found ${found}`);
-    this.#ignore(event, call);
-    return {};
+    throw new UsageError(`a job takes only events of the type ${expected}, found ${found}`);
   }
 
   #ignore({ type }: CloudEvent, { key }: JobCall): void {
@@ -279,7 +275,8 @@ export class JobHandler {
       this.#inform(key, 'ignored', "a start is dropped, because its job is open and ifOpen is 'ignore'");
     const trip = call.offersTrip && tripOf(this.#tripHost, key, turn);
     if (trip) return { trip, tasks: turn.tasks };
-    return commitOf(turn, loaded, key);
+    const commit = commitOf(turn, loaded, key);
+    return turn.letter === undefined ? commit : { ...commit, unread: [{ event: call.event, why: turn.letter }] };
   }
 
   #changeOf(key: string, ref: string): JobRecord | undefined {

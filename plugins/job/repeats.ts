@@ -7,6 +7,7 @@ import {
   DROP_REASONS,
   findOriginal,
   findStart,
+  isSecondChance,
   type KeyStarts,
   type KnownStart,
   NEVER_HANDLED_MS,
@@ -63,7 +64,7 @@ export function answerRepeat(turn: Turn, job: Job, input: StartInput): boolean {
   const { record, nowMs, rules } = turn;
   const { event } = input.start;
   const original = originalOf(record, event, rules, nowMs);
-  if (original === undefined) return false;
+  if (original === undefined || isSecondChance(original, event)) return false;
   // A parent's retry may correct its data.
   if (event.workflowcall === undefined && hasOtherData(job, original, input.start))
     turn.warnings.push(reusedIdWarning(event));
@@ -113,6 +114,7 @@ export function refuseTakenKey(turn: Turn, input: StartInput): void {
 
 function refuse(turn: Turn, { start, caller }: StartInput, why: string): void {
   const text = `event ${JSON.stringify(start.event.type)} starts nothing: ${why}`;
-  if (caller === null) turn.warnings.push([why, text]);
-  else turn.replies.push({ to: caller, error: new RequestError('failed', text) });
+  if (caller !== null) turn.replies.push({ to: caller, error: new RequestError('failed', text) });
+  else if (why === DROP_REASONS.taken) turn.letter = text;
+  else turn.warnings.push([why, text]);
 }

@@ -44,6 +44,8 @@ export interface Turn extends Circumstances {
   clearsStream?: true;
   /** The start is dropped, as `ifOpen: 'ignore'` asks. */
   hasIgnored?: true;
+  /** Why the start becomes a dead letter. */
+  letter?: string;
   /** A cancel or a retry has had an effect. */
   hasActed?: true;
   readonly warnings: (readonly [kind: string, text: string, error?: unknown])[];

@@ -5,6 +5,7 @@
  * Most keys get one start, and its run has that event anyway. So the list is stored only from a key's second start on.
  */
 
+import type { CloudEvent } from '../../core/hooks/index.ts';
 import { IDS_MAX, identityOf, isSameStart, type StartId } from './ids.ts';
 
 /** Why a start has led to no run. */
@@ -75,6 +76,23 @@ export function findOriginal(key: KeyStarts, start: StartId, sinceMs: number): K
 
 /** The time of a refused request. `result` still finds it, and its caller may try again as if for the first time. */
 export const NEVER_HANDLED_MS = Number.MIN_SAFE_INTEGER;
+
+/** Whether the event is the redrive of a start that was refused. The run that was in its way may have ended since. */
+export function isSecondChance({ dropped }: KnownStart, { redriveof }: CloudEvent): boolean {
+  return dropped !== undefined && redriveof !== undefined;
+}
+
+/**
+ * Finds this start, or the key's latest, if another run has made it a dead letter. A refused request does not count, because its caller
+ * has had the error. Nor does a start that `ifOpen` has dropped as asked.
+ */
+export function findRefused(key: KeyStarts, start: StartId | undefined): KnownStart | undefined {
+  const [latest = ''] = key.starts?.findLast(([, atMs]) => atMs !== NEVER_HANDLED_MS) ?? [];
+  const known = start === undefined ? findInList(key.starts, latest) : findStart(key, start);
+  return known?.dropped === undefined || known.dropped === 'ignored' || known.atMs === NEVER_HANDLED_MS
+    ? undefined
+    : known;
+}
 
 /** How many starts have led to this run. */
 export function countStartsOf(starts: KnownStarts | undefined, run: number): number {

@@ -19,7 +19,7 @@ import {
 } from './commands.ts';
 import { propertiesOf } from './errors.ts';
 import { identityOf, type StartId, startIdOf } from './ids.ts';
-import { DROP_REASONS, findStart, type KeyStarts } from './known-starts.ts';
+import { DROP_REASONS, findRefused, findStart, type KeyStarts } from './known-starts.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
 import { positionOf } from './position.ts';
 import { rowOf } from './run-row.ts';
@@ -255,7 +255,10 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
   const wanted: WantedRun = asked ?? { start: last && startIdOf(last), ...(isCarried && { isCarried }) };
   const isUnhandled = starts.some(({ source, id }) => source === wanted.start?.source && id === wanted.start.id);
   if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
-  return readOutcome(reader, key, wanted);
+  const refused = wanted.run === undefined ? findRefused(reader.startsOf(key), wanted.start) : undefined;
+  if (refused?.dropped === undefined) return readOutcome(reader, key, wanted);
+  const error = `its latest start is a dead letter, because ${DROP_REASONS[refused.dropped]}`;
+  return { value: { status: 'failed', run: refused.run, error } satisfies RunOutcome };
 }
 
 /** An unhandled start names its run only on a new key. Otherwise the committed run may be an expired one with the same start. */

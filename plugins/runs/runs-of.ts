@@ -198,7 +198,8 @@ export class RunsHandle<Data = unknown, Result = unknown> {
 
   /**
    * Stores an event for the run's `waitFor`. Another event with the same key, type and `id` changes nothing. If the outcome is unknown,
-   * the error has the `key` and the `id` with which to repeat the call. With `start`, the event starts a run if none is open.
+   * the error has the `key` and the `id` with which to repeat the call. With `start`, the event starts a run if none is open. An event that no
+   * run reads becomes a dead letter.
    * @throws TypeError if the data has a promise
    * @throws RangeError if the workflow has `events` without this type; EventDataError if the data does not match its schema there
    */

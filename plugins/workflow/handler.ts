@@ -5,6 +5,7 @@
  * A key has two timers: `continue` for its next deadline, and `forget` after its end.
  */
 
+import type { RunResult } from '../../core/events/entries/run-kind.ts';
 import {
   type CloudEvent,
   type FailedCall,
@@ -31,7 +32,7 @@ import { copyOf } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
 import type { HandlerCall } from './inputs.ts';
 import { obey } from './life/commands.ts';
-import { reportIgnored, takeEvent, takeEventAlone, takeRefusedStart } from './life/events.ts';
+import { takeEvent, takeEventAlone, takeRefusedStart } from './life/events.ts';
 import { awaitNewerCode } from './life/newer-runs.ts';
 import { onFailureStep } from './life/on-failure.ts';
 import { tellParent } from './life/parent.ts';
@@ -49,7 +50,6 @@ import { errorOfHold, watchEnds } from './reports.ts';
 import { Step } from './steps/step.ts';
 import { isHead, type RunHead } from './stored/head.ts';
 import { watchInvariants } from './stored/invariants.ts';
-import { rowOf } from './stored/phases.ts';
 import type { StoredStep, TaskData } from './stored/records.ts';
 import type { Run } from './stored/run.ts';
 
@@ -91,10 +91,6 @@ export class WorkflowHandler {
 
   async handle(event: CloudEvent, call: HandlerCall): Promise<TypedResult> {
     if (this.#skips(call)) return {};
-    if (this.#isTooLate(event, stateIn(call))) {
-      reportIgnored(event, this.#warn.bind(this, call.key));
-      return {};
-    }
     return await this.#turn(call, (turn) => takeEvent(turn, event, call));
   }
 
@@ -102,15 +98,6 @@ export class WorkflowHandler {
     return (
       event.type === this.#workflow.startOn || (state?.status !== 'running' && carriesStart(event, this.#workflow))
     );
-  }
-
-  /** Whether the run ignores the event, so that we need not load it. */
-  #isTooLate(event: CloudEvent, state: StoredState | undefined): boolean {
-    const { startOn, restart } = this.#workflow;
-    if (state === undefined || !hasEnded(state)) return false;
-    if (event.type === startOn || isCommand(event) || carriesStart(event, this.#workflow)) return false;
-    // With `restart`, the key also remembers an event that it ignores. Otherwise a repeat would reach its next run.
-    return !restart && rowOf(state).event === 'ignore';
   }
 
   #skips(call: HandlerCall): boolean {
@@ -247,7 +234,9 @@ export class WorkflowHandler {
       const result = await playTurn(turn, call, act);
       cached.token = run.head.token;
       this.#cache.keep(key, cached);
-      return isBlank(run) ? { ...FORGOTTEN, replies: turn.replies } : result;
+      return isBlank(run)
+        ? { ...FORGOTTEN, replies: turn.replies, ...(result.unread && { unread: result.unread }) }
+        : result;
     });
   }
 
@@ -261,7 +250,7 @@ export class WorkflowHandler {
 }
 
 /** What every turn does around its own action. */
-async function playTurn(turn: Turn, call: HandlerCall, act: Action): Promise<TypedResult> {
+async function playTurn(turn: Turn, call: HandlerCall, act: Action): Promise<TypedResult & RunResult> {
   const { run } = turn;
   const { head } = run;
   const told = { owner: head.owner, held: head.held, isPaused: head.isPaused };

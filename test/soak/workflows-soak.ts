@@ -15,7 +15,7 @@ export async function workflowsSoak(over: 'log' | 'kafka', { runs, seed }: SoakO
   try {
     const { faults, counts } = await workflowsRun({ runs, kills, seed, brokers: kafka?.address, onKill });
     process.stdout.write(
-      `${runs} runs through ${kills} kills and deploys: ${counts.done} done, ${counts.undone} undone, ${counts.stuck} with a dead letter for a removed undo; ${counts.repeatedSteps} uncommitted steps were repeated\n`,
+      `${runs} runs through ${kills} kills and deploys: ${counts.done} done, ${counts.undone} undone; ${counts.repeatedSteps} uncommitted steps were repeated\n`,
     );
     return faults.join('\n') || null;
   } finally {

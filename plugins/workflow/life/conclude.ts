@@ -18,6 +18,10 @@ import { checkedRound } from './rounds.ts';
 import type { Turn } from './turn.ts';
 
 const NAMED_MAX = 5;
+/** A plain step has no kind. */
+const KINDS_OF_WORK: readonly Request['kind'][] = [undefined, 'call', 'child'];
+const AWAIT_ADVICE =
+  'Use race instead of Promise.race, or put await before it, and use for...of or map instead of forEach';
 
 export async function conclude(turn: Turn, replay: Replay): Promise<void> {
   const { head } = turn.run;
@@ -54,10 +58,21 @@ async function concludeRound(turn: Turn, replay: Replay): Promise<void> {
 function holdIfInDoubt(turn: Turn, replay: Replay): void {
   const hasFailed = replay.returned === null || replay.misuse !== null;
   if (hasFailed && !isDeclared(replay.error)) return turn.hold(replay.error);
+  const skipped = hasFailed ? undefined : skippedWorkOf(replay);
+  if (skipped !== undefined) return turn.hold(skipped);
   const swallowed = findSwallowedEvent(replay, hasFailed ? 'fail' : 'return');
   if (swallowed === undefined) return;
   noteSwallowedEvent(turn.run.head);
   turn.hold(swallowed);
+}
+
+/** Names the work that `run` has asked for, and that its return would keep from ever starting. */
+function skippedWorkOf(replay: Replay): string | undefined {
+  const unstarted = [...replay.unrecorded].filter(
+    ({ kind, record }) => record === undefined && KINDS_OF_WORK.includes(kind),
+  );
+  const [first] = withoutLosers(replay, unstarted);
+  return first && `${labelOf(first)} is not awaited, so run has returned before it could start. ${AWAIT_ADVICE}`;
 }
 
 function onError(turn: Turn, error: unknown): void {
@@ -102,7 +117,6 @@ export function dropForgotten(replay: Replay, requests: readonly Request[]): voi
   replay.unrecorded.clear();
   if (names.length === 0) return;
   const named = andMore(names.slice(0, NAMED_MAX).join(', '), names.length - NAMED_MAX);
-  const fix = 'Use race instead of Promise.race, or put await before it, and use for...of or map instead of forEach';
   const text = `${named} ${names.length > 1 ? 'are' : 'is'} not awaited: run has returned, and what has not started is left out`;
-  replay.services.warn(`await ${names[0]}`, `${text}. ${fix}`);
+  replay.services.warn(`await ${names[0]}`, `${text}. ${AWAIT_ADVICE}`);
 }

@@ -91,7 +91,7 @@ export function expireEarlyEvents(turn: Turn): void {
   const keepMs = turn.workflow.keepMs === Infinity ? WEEK_MS : turn.workflow.keepMs;
   const endOf = ({ atMs, event }: StoredEvent) =>
     atMs + Math.min(keepMs, event.type === cancelOn ? CANCEL_KEEP_MS : keepMs);
-  for (const early of run.early.values()) if (endOf(early) <= run.nowMs) drop(turn, early);
+  for (const early of run.early.values()) if (endOf(early) <= run.nowMs && !run.isFull) drop(turn, early);
   const refusalEndMs = () => (run.head.refusedAtMs ?? Infinity) + keepMs;
   if (refusalEndMs() <= run.nowMs) clearRefusal(run.head);
   if (run.early.size > 0 || run.head.refusedAtMs !== undefined)
@@ -113,9 +113,10 @@ export function takeEarlyCancel(turn: Turn, startMs: number): boolean {
 }
 
 function drop({ run, workflow, warn }: Turn, early: StoredEvent): void {
-  const { type } = early.event;
+  const type = JSON.stringify(early.event.type);
   const limit = workflow.keepMs === Infinity ? 'a week' : 'keepMs';
-  const why = type === workflow.cancelOn ? 'a cancel counts for an hour at most' : `no run has started within ${limit}`;
+  if (early.event.type !== workflow.cancelOn)
+    return run.giveUp(early, `event ${type} is unread: no run has started within ${limit}`);
   run.removeEarly(early);
-  warn(`expired ${type}`, `early event ${JSON.stringify(type)} is dropped: ${why}`);
+  warn(`expired ${type}`, `early event ${type} is dropped: a cancel counts for an hour at most`);
 }

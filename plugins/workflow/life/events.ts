@@ -48,7 +48,8 @@ export function takeRefusedStart(turn: Turn, error: unknown): void {
   else turn.timers.forget = forgetAfter(turn.workflow.keepMs);
 }
 
-export function reportIgnored({ type }: CloudEvent, warn: Warn): void {
+/** For a cancel that comes too late. It has no data to lose. */
+function reportIgnored({ type }: CloudEvent, warn: Warn): void {
   warn(`late ${type}`, `event ${JSON.stringify(type)} is ignored: the run has ended`);
 }
 
@@ -82,7 +83,8 @@ async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Pr
       return false;
     case 'event':
       if (run.row.event === 'keep' || keepsEventForNext(run)) return false;
-      reportIgnored(event, warn);
+      if (event.withdraws !== undefined) reportIgnored(event, warn);
+      else turn.refuse(event, call.replyLater(), `event ${JSON.stringify(event.type)} is unread: its run has ended`);
       return true;
   }
 }

@@ -17,7 +17,7 @@ import { beginNextRound } from './rounds.ts';
 import { awaitsReply, reportOutliving, stopStep } from './stop.ts';
 import type { Turn } from './turn.ts';
 import { abortUndos, undoNext } from './undo.ts';
-import { reportUnread, settleUnread } from './unread-events.ts';
+import { settleUnread } from './unread-events.ts';
 
 /** Each stage returns whether it is complete, so that the next one may begin. */
 const STAGES = [passOnResults, stopPendingSteps, cancelCalls, undoSteps];
@@ -106,7 +106,6 @@ async function end(turn: Turn): Promise<void> {
   const isSettled = early.size === 0 || (await settleUnread(turn));
   if (!isSettled) return;
   endRun(head, nowMs);
-  reportUnread(turn);
   turn.timers.forget = forgetAfter(turn.workflow.keepMs);
   turn.answer();
 }

@@ -12,8 +12,8 @@ export function skipRepeat({ run, cached }: Turn, event: CloudEvent, topic: stri
 }
 
 /** Call it once the turn has accepted the event. */
-export function rememberEvent({ run, cached }: Turn, event: CloudEvent, topic: string): void {
-  if (event.type === cached.services.workflow.startOn) return;
+export function rememberEvent({ run, cached, hasRefused }: Turn, event: CloudEvent, topic: string): void {
+  if (hasRefused || event.type === cached.services.workflow.startOn) return;
   const entry = run.knownEvents.add(event, topic);
   if (entry !== undefined) run.setEntry(...entry);
 }

@@ -10,7 +10,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type CloudEvent, type Delivery, type Handling, RequestError } from '../../../core/hooks/index.ts';
+import type { CloudEvent, Delivery, Handling } from '../../../core/hooks/index.ts';
 import { hasOtherDigest } from '../../compat/runs/old-records.ts';
 import { withCaller } from '../../runs/callers.ts';
 import { carriesStart } from '../../runs/carried-start.ts';
@@ -20,6 +20,7 @@ import {
   DROP_REASONS,
   findOriginal,
   findStart,
+  isSecondChance,
   type KeyStarts,
   type KnownStart,
   NEVER_HANDLED_MS,
@@ -39,7 +40,6 @@ import type { Turn } from './turn.ts';
 
 const HAS_RUN = 'the key already has a run';
 const OTHER_DATA = DROP_REASONS.otherData;
-const DROPPED = "is dropped, and the key's result is that run's. If each start must run, give each its own key";
 const UNDONE = 'its caller has undone the result of this run: to run it again, give its workflow restart: true';
 const EARLIER_RESULT =
   'a call runs nothing, and gets the outcome of an earlier start: use child, which has a new key for each run';
@@ -96,6 +96,7 @@ function answerRepeat(turn: Turn, original: KnownStart, event: CloudEvent, calle
   const { run } = turn;
   const { workflow, warn } = turn;
   const { next } = run.extras;
+  if (isSecondChance(original, event)) return false;
   if (caller === null && hasOtherData(run, original, event)) warn(...reusedIdWarning(event));
   else if (original.run === (run.head.number ?? 0) || !workflow.restart) {
     // Somebody who redrives a start expects an effect, and so gets the warning of `join`.
@@ -226,11 +227,11 @@ function hasSameData(
   return isDeepStrictEqual(copyOf(data), (extras?.first ?? start?.event)?.data);
 }
 
-function refuse({ replies, warn }: Turn, { type, id }: CloudEvent, caller: string | null, why: string): void {
-  const text = `event ${JSON.stringify(type)} starts nothing: ${why}`;
-  if (caller !== null) return void replies.push({ to: caller, error: new RequestError('failed', text) });
-  // Warnings are throttled by kind. Each cause gets its own kind, so that many harmless repeats cannot hide a warning about lost data.
-  warn(why, why === OTHER_DATA ? `${text}. The data of ${JSON.stringify(id)} ${DROPPED}` : text);
+/** A start that only repeats the run's own work loses nothing, so it needs no dead letter. */
+function refuse(turn: Turn, event: CloudEvent, caller: string | null, why: string): void {
+  const text = `event ${JSON.stringify(event.type)} starts nothing: ${why}`;
+  if (caller === null && why !== OTHER_DATA && why !== DROP_REASONS.taken) turn.warn(why, text);
+  else turn.refuse(event, caller, why === OTHER_DATA ? `${text}. If each start must run, give each its own key` : text);
 }
 
 /** @param event  the caller's, if it may be the run's parent */

@@ -1,7 +1,13 @@
 /** One call of the handler for a run. It collects the replies and timers of its commit, and the `Run` collects the rest. */
 
 import type { Watch } from '../../../core/events/entries/run-kind.ts';
-import { type LaterReply, RequestError, type Timer, type TimerSetting } from '../../../core/hooks/index.ts';
+import {
+  type CloudEvent,
+  type LaterReply,
+  RequestError,
+  type Timer,
+  type TimerSetting,
+} from '../../../core/hooks/index.ts';
 import { traceAndPriorityOf } from '../../runs/attempts.ts';
 import { repliesWith } from '../../runs/callers.ts';
 import { messageOf, recordOf, stackOf } from '../../runs/errors.ts';
@@ -29,6 +35,8 @@ export class Turn {
   watch: Watch | undefined;
   /** Whether this turn has replaced the key's run, or its round. */
   hasReplaced = false;
+  /** Whether the turn's event is a request that gets an error. Its caller may send it again. */
+  hasRefused = false;
   /** The earliest time at which the run has something to do. */
   wakeAtMs = Infinity;
   /** The pending steps that `run` still asks for. Set only if a deploy has dropped or renamed others. */
@@ -86,6 +94,13 @@ export class Turn {
     holdRun(head, stuck);
     this.watch?.threw(typeof error === 'string' ? new Error(error) : error);
     if (result === undefined) withdrawReturn(head);
+  }
+
+  /** Gives up this turn's event. A request gets an error, and any other event becomes a dead letter. */
+  refuse(event: CloudEvent, caller: string | null, why: string): void {
+    this.hasRefused = caller !== null;
+    if (caller === null) this.run.addLetter(event, why);
+    else this.replies.push({ to: caller, error: new RequestError('failed', why) });
   }
 
   /** Gives all callers the run's result or error. */

@@ -1,13 +1,9 @@
-/**
- * What an ending run does with its unread events. Plain ones are only logged. Those that carry a start pass to the next run after a
- * return, and otherwise become dead letters (E343).
- */
+/** An ending run makes dead letters of its unread events. Only those that carry a start pass to the next run, after a return (E343). */
 
 import type { CloudEvent, Delivery } from '../../../core/hooks/index.ts';
 import { carriedIdOf, carriedStartOf, carriesStart } from '../../runs/carried-start.ts';
 import { UsageError } from '../../runs/errors.ts';
 import { countStartsOf } from '../../runs/known-starts.ts';
-import { andMore } from '../stored/labels.ts';
 import type { NewStart, StoredEvent } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
 import { checkedStart, remember, takeStart } from './accept-start.ts';
@@ -21,29 +17,22 @@ export async function settleUnread(turn: Turn): Promise<boolean> {
   const { run, workflow } = turn;
   const unread = unreadIn(run);
   const carriers = unread.filter(({ event }) => carriesStart(event, workflow));
-  for (const early of carriers) {
-    const why = whyItStays(turn, early);
+  // A child that waits for the key gets the events after its start, unless another run comes first.
+  const forChildAfter = Math.min(...Object.values(carriers.length === 0 ? (run.head.waitingChildren ?? {}) : {}));
+  for (const early of unread) {
+    const why = early.number > forChildAfter ? null : whyItStays(turn, early);
     if (why === null) continue;
     if (run.isFull) return false;
     run.giveUp(early, why);
   }
   const passing = carriers.filter(({ number }) => run.early.has(number));
-  if (passing[0] === undefined) return true;
+  if (passing.length === 0) return true;
   // One turn replaces one run. So runs that never wait cannot block the thread, or overfill a commit.
   if (turn.hasReplaced) {
     turn.wakeBy(run.nowMs);
     return false;
   }
-  return dropPlainEvents(turn, unread.slice(unread.indexOf(passing[0]))) && (await planFromOldest(turn, passing));
-}
-
-/** Call it when the run ends. Its plain events stay with it, and the key's next run gets only those that came after its own start. */
-export function reportUnread({ run, workflow, warn }: Turn): void {
-  const unread = unreadIn(run).filter(({ event }) => !carriesStart(event, workflow));
-  const [first] = unread;
-  if (first === undefined) return;
-  const events = andMore(JSON.stringify(first.event.type), unread.length - 1);
-  warn('unread', `it has ended without reading event ${events}: see its early events`);
+  return await planFromOldest(turn, passing);
 }
 
 /** The events that were meant for this run, and not for the next. */
@@ -57,20 +46,10 @@ function whyItStays({ run, workflow }: Turn, { event }: StoredEvent): string | n
   const lost = `event ${JSON.stringify(event.type)} is unread`;
   if (ending === 'failed') return `${lost}: its run has failed`;
   if (ending === 'cancelled') return `${lost}: its run was cancelled`;
+  if (!carriesStart(event, workflow)) return `${lost}: its run has returned without a waitFor for it`;
   // It would begin one run after another.
   if (carriedIdOf(event) === run.start?.event.id) return `${lost}: ${UNREAD_BY_OWN_RUN}`;
   return workflow.restart ? null : noRunText(event, NO_RESTART);
-}
-
-/** The next run takes over all entries from its first event on, because there may be too many to copy. So the others have to go. */
-function dropPlainEvents({ run, workflow, warn }: Turn, events: readonly StoredEvent[]): boolean {
-  for (const early of events.filter(({ event }) => !carriesStart(event, workflow))) {
-    if (run.isFull) return false;
-    run.removeEarly(early);
-    const type = JSON.stringify(early.event.type);
-    warn(`unread ${type}`, `it has ended without reading event ${type}: only events with start pass to the next run`);
-  }
-  return true;
 }
 
 /** A deploy may have made `input` stricter, so the oldest event may be unable to begin a run. */

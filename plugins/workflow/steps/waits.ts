@@ -7,7 +7,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, parseTime, type Timer } from '../../../core/hooks/index.ts';
-import { carriesStart, withoutCarriedStart } from '../../runs/carried-start.ts';
+import { withoutCarriedStart } from '../../runs/carried-start.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { faultInNumbers, faultInOptions } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
@@ -154,7 +154,7 @@ export class Wait extends Request {
   async take(run: Run, record: StoredStep, found: StoredEvent, current: StoredEvent | undefined): Promise<void> {
     const { event, number, storedAtMs } = found;
     const checked = await check(this.#schema, event.data, `event ${JSON.stringify(event.id)}`);
-    const needsLetter = carriesStart(event, this.replay.services.workflow) && run.early.has(number);
+    const needsLetter = run.early.has(number);
     run.removeEarly(found);
     this.replay.waiting.forget(found);
     if ('value' in checked) {
@@ -164,8 +164,7 @@ export class Wait extends Request {
     }
     if (found === current) throw checked.error;
     this.raced.onRejected(found);
-    if (needsLetter) return run.giveUp(found, messageOf(checked.error));
-    this.replay.services.warn('schema', `${labelOf(this)} drops an early event: ${messageOf(checked.error)}`);
+    if (needsLetter) run.giveUp(found, messageOf(checked.error));
   }
 
   override async read(record: StoredStep): Promise<Outcome> {

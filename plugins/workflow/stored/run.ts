@@ -14,7 +14,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { RunTaskSetting, UnreadEvent } from '../../../core/events/entries/run-kind.ts';
-import type { EmittedEvent, Entry, TaskSetting } from '../../../core/hooks/index.ts';
+import type { CloudEvent, EmittedEvent, Entry, TaskSetting } from '../../../core/hooks/index.ts';
 import { oldFieldsOf } from '../../compat/runs/old-records.ts';
 import { recordIn } from '../../runs/errors.ts';
 import type { KnownStarts } from '../../runs/known-starts.ts';
@@ -286,10 +286,14 @@ export class Run {
     addBytes(this.head, -sizeOf(early.event));
   }
 
-  /** Makes the event a dead letter. */
+  /** Makes a kept event a dead letter. */
   giveUp(early: StoredEvent, why: string): void {
-    const { event } = early;
     this.removeEarly(early);
+    this.addLetter(early.event, why);
+  }
+
+  /** The commit stores the event as a dead letter. Unlike a throw, that never parks the key or stops the pipeline. */
+  addLetter(event: CloudEvent, why: string): void {
     this.#unread.push({ event, why });
     this.#changedBytes += sizeOf(event);
   }

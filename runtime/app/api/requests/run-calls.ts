@@ -48,6 +48,10 @@ export const RUN_CALL_REQUESTS = {
   }),
   'runs.send': answered('change', SEND, async ({ pipeline, key, type, id, event }, { host }) => {
     const { runs } = await handleOf(host, pipeline);
+    // With an id, it may be the repeat of an event that the run has read.
+    const run = id === null ? await runs.get(key) : undefined;
+    if (run !== undefined && hasEnded(run) && !isShownRefusal(run))
+      throw new RangeError(`nothing was sent, because the run of key ${JSON.stringify(key)} is ${run.status}`);
     await runs.send(key, type, event.data, id === null ? {} : { id });
     return { pipeline, key };
   }),

@@ -6,8 +6,8 @@
  */
 
 import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
-import type { ViewedKey } from '../../../../core/events/entries/state-view.ts';
 import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import type { ViewedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
 import type { Seams } from '../../../events/shared/seams.ts';

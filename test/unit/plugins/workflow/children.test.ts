@@ -558,7 +558,7 @@ t('unread events, and a step that succeeds after losing, are logged', async () =
   );
   await after(orders().send(KEY, 'approved'), 60_000);
   assert.match(log(), /step "book" has succeeded after its branch lost/);
-  assert.match(log(), /ended without reading event "approved"/);
+  assert.match(topology.deadLetters()[0]?.cause.message ?? '', /event "approved" is unread/);
   assert.is((await parent()).early.length, 1);
   await start();
   assert.equal((await parent()).early, []);

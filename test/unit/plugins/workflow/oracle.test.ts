@@ -311,6 +311,14 @@ class Play {
     for (const run of this.#keys.keys()) await this.#compareRun(run);
   }
 
+  /** The data of the events that the run has turned into dead letters at its end. */
+  #unreadBy(run: Oracle): unknown[] {
+    const [pipeline, key] = this.#addressOf(run);
+    const letters = this.#real.deadLetters(pipeline).filter(({ cause }) => !cause.message.endsWith('has ended'));
+    const events = letters.map(({ event }) => unchecked<CloudEvent>(event));
+    return events.filter(({ partitionkey }) => partitionkey === key).map(({ data }) => data);
+  }
+
   async #compareRun(run: Oracle): Promise<void> {
     const { status, early, steps, result } = await this.#stateOf(run);
     const taken = steps.filter(({ kind, result }) => kind === 'waitFor' && result);
@@ -318,7 +326,13 @@ class Play {
       taken.map(({ name, nth = 1, result }) => [name + nth, unchecked<CloudEvent>(result).data]),
     );
     this.#expect(
-      [nameOf(run), status, result, delivered, early.map(({ event }) => event.data)],
+      [
+        nameOf(run),
+        status,
+        result,
+        delivered,
+        run.hasEnded ? this.#unreadBy(run) : early.map(({ event }) => event.data),
+      ],
       [
         nameOf(run),
         run.status,

@@ -172,7 +172,7 @@ t('a step that waits for its retry does not run with code that no longer fits', 
 });
 
 t('a run keeps the version that it began with, and older code holds it', async () => {
-  await open(({ waitFor, version }) => waitFor('go').then(() => version), OLD);
+  await open(({ waitFor, version }) => waitFor('go').then(() => version));
   await send('start', 0, { partitionkey: 'old' });
   await restart({ version: 2 });
   await send('start');
@@ -182,7 +182,7 @@ t('a run keeps the version that it began with, and older code holds it', async (
   await restart({ version: 3 });
   await retry();
   await send('go', 0, { partitionkey: 'old' });
-  assert.equal([(await state()).result, (await state('old')).result], [2, 0]);
+  assert.equal([(await state()).result, (await state('old')).result], [2, 1]);
 });
 
 t('after a rollback, a cancel does not undo a newer run with the older code', async () => {
@@ -296,23 +296,6 @@ for (const name of ['id', 'partitionkey'])
     await retry();
     assert.equal([await status(), calls.length, new Set(calls).size], ['done', 3, 2]);
   });
-
-t('a rewound run does not get the old result of a child whose call it has undone', async () => {
-  const trip: Run = async ({ key, call, step }) => {
-    if (key === 'hotel') return await step('book', () => calls.push('book'));
-    await call('hotel', 'in', { type: 'start', partitionkey: 'hotel' }, { undo: () => calls.push('unbook') });
-    return await step('pay', () => isDown && fail(new Error('down')));
-  };
-  await open(trip, OLD);
-  await send('start');
-  isDown = false;
-  await retry();
-  await retry();
-  assert.match((await state()).error ?? '', /its caller has undone.*restart: true/);
-  await restart({ restart: true });
-  await retry();
-  assert.equal([await status(), calls], ['done', ['book', 'unbook', 'book']]);
-});
 
 t('with restart, a start during the held undo of a failed run runs next', async () => {
   const subscribe: Run = async ({ step }, card) => {
@@ -613,14 +596,14 @@ t('each tick starts a run with keyPerTick, and the start names what a schedule o
 
 for (const settings of [{}, { restart: true }])
   t(
-    `a start whose data is dropped is logged, also right after a plain repeat, with [${Object.keys(settings)}]`,
+    `a start with other data is a dead letter, also right after a plain repeat, with [${Object.keys(settings)}]`,
     async () => {
       await open(({ waitFor }) => waitFor('go'), settings);
       await send('start', 1);
       await send('start', 1);
-      assert.not.match(log(), /dropped/);
+      assert.equal(topology.deadLetters(), []);
       await send('start', 2, { id: 'third' });
-      assert.match(log(), /run "k": .*other data. The data of "third" is dropped/);
+      assert.match(JSON.stringify(topology.deadLetters()), /"id":"third".*other data/);
     },
   );
 

@@ -194,9 +194,9 @@ t('early events are taken in order, within a bound and keepMs; an ended run is f
   await send('n', 'too old');
   await topology.advance(DAY);
   assert.is(await topology.stateOf('flow', 'k'), undefined);
-  assert.match(topology.lines.join('\n'), /early event "n" is dropped/);
+  assert.equal(letters(), ['event "n" is unread: no run has started within keepMs']);
   for (let n = 0; n <= 100; n += 1) await send('n', n);
-  assert.match(letters().join(), /^[^,]*no waitFor has asked for event "n", .* at most 100 early[^,]*$/);
+  assert.match(letters().slice(1).join(), /^[^,]*no waitFor has asked for event "n", .* at most 100 early[^,]*$/);
   const [first, id] = unchecked<[string, string]>(await result());
   assert.is(first, 0);
   await topology.advance(DAY);
@@ -213,8 +213,7 @@ t('an event that does not match the schema of waitFor is refused, and the wait c
   await send('n', 'late');
   await send('n', 7);
   assert.is(await result(), 7);
-  assert.is(letters().length, 1);
-  assert.match(topology.lines.join('\n'), /waitFor "n" drops an early event/);
+  assert.is(letters().length, 2);
 });
 
 t("every replay gets the schema's output, and a wrong input or result is refused", async () => {
@@ -432,9 +431,7 @@ for (const [message, run] of MISTAKES) {
 }
 
 for (const [message, run] of [
-  [/step "x" is not awaited: .*put await/, async (c) => void c.step('x', note('x'))],
   [/sleep "x" is not awaited/, async (c) => [void c.sleep('x', HOUR), await c.step('y', () => {})]],
-  [/step "x" is not awaited/, async (c) => ['x'].forEach(async (name) => void (await c.step(name, note('x'))))],
   [/waitFor "x" is not awaited/, async (c) => void c.waitFor('x')],
   [/waitFor "y" is not awaited/, async (c) => ['y'].forEach(async (y) => [await c.waitFor(y), await undoable(c, y)])],
   [
@@ -477,6 +474,8 @@ t('a lost wait, a listener and a handled rejection get no warning', async () => 
 });
 
 for (const [message, run] of [
+  [/step "x" is not awaited.*put await/, async (c) => void c.step('x', note('x'))],
+  [/step "x" is not awaited/, async (c) => ['x'].forEach(async (name) => void (await c.step(name, note('x'))))],
   [/the result of run is not JSON \("1" is NaN\)/, async () => Number.NaN],
   [/emit "x" needs a topic/, async (c) => c.emit('x', 'out', JSON.parse('{}'))],
 ] satisfies [RegExp, Run][]) {
