@@ -68,7 +68,7 @@ const PIPELINE_FOLDERS = grouped({
     'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts',
   keys: '* unhandled key-streams',
   tasks: '* tenants requests',
-  runs: 'decisions failed-runs.ts keep-times.ts expiry run-engine.ts',
+  runs: 'decisions failed-runs.ts keep-times.ts outdated-labels.ts expiry run-engine.ts',
   sink: '*',
   streams: 'tables calls operators growth feeders inputs threads worker-side',
   lifecycle: '*',

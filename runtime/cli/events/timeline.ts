@@ -74,10 +74,11 @@ function describeRun({ entries, labels = {} }: TimelineEntry): string[] {
   const changes = steps.map(({ value, isCut }) => {
     // A large step is cut, but begins with its name and status.
     const start = isCut && /"name":"(?<name>(?:[^"\\]|\\.)*)".*?"status":"(?<status>\w+)"/.exec(String(value))?.groups;
-    const { name = 'a step', status = 'changed', error, code, cause, undo } = propertiesOf(start ?? value);
+    const { name = 'a step', status = 'changed', error, code, cause, undo, heldIn } = propertiesOf(start ?? value);
     if (undo !== undefined) return `${name} undo ${propertiesOf(undo).status}`;
-    if (status !== 'failed' || error === undefined) return `${name} ${status}`;
-    return `${name} failed (${describeError({ message: error, code, cause })})`;
+    const shown = status === 'pending' && heldIn !== undefined ? 'held' : status;
+    if ((shown !== 'failed' && shown !== 'held') || error === undefined) return `${name} ${shown}`;
+    return `${name} ${shown} (${describeError({ message: error, code, cause })})`;
   });
   return [
     changes.length === 0 ? '' : `steps: ${shorten(changes.join(', '), CHANGES_SHOWN_MAX)}`,

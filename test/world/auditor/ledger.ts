@@ -153,7 +153,7 @@ export const LEDGER_RULES: Rules = {
         // digests.ts and streams.ts judge these.
         if (where === 'digest' || survey.streams !== undefined) continue;
         // The steps send events and starts to runs that may have ended.
-        if (where !== pipeline && /^event "\w+" (is unread|starts nothing): /.test(cause)) continue;
+        if (where !== pipeline && /event "\w+" (is unread|starts nothing): /.test(cause)) continue;
         const post = postsOf(history).get(id);
         if (where !== pipeline || post === undefined || !isLasting(post.given) || survey.isRepaired) {
           yield `${where} has the dead letter ${id}: ${cause}`;

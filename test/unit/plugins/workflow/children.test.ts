@@ -552,15 +552,13 @@ for (const concurrency of [1, 2])
     },
   );
 
-t('unread events, and a step that succeeds after losing, are logged', async () => {
+t('an unread event is a dead letter, and a step that succeeds after losing is logged', async () => {
   await open(({ race, step, sleep }) =>
     race({ book: () => step('book', () => slow('book')), late: () => sleep('late', 5000) }),
   );
   await after(orders().send(KEY, 'approved'), 60_000);
   assert.match(log(), /step "book" has succeeded after its branch lost/);
   assert.match(topology.deadLetters()[0]?.cause.message ?? '', /event "approved" is unread/);
-  assert.is((await parent()).early.length, 1);
-  await start();
   assert.equal((await parent()).early, []);
 });
 

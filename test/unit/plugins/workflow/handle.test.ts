@@ -97,7 +97,7 @@ t('with restart, the first start after a cancel runs once the undo has ended, wi
   await topology.advance(MINUTE);
   await runs.cancel('k');
   await runs.send('k', 'approved', 'for the first');
-  for (const data of [2, 2, 3]) await runs.start(data, k);
+  for (const data of [2, 3, 2]) await runs.start(data, k);
   await runs.send('k', 'approved', 'for the second');
   assert.equal([await runs.result('k'), effects], ['for the second', ['order 1', 'undo order', 'order 2']]);
 });

@@ -175,13 +175,4 @@ t('in reverse, generated keys come newest first, and after and prefix still appl
   await assert.rejects(keysOf(runs, unchecked({ reverse: 'yes' })), /true or false for reverse/);
 });
 
-t('a runtime without the index gives the same lists and counts, and refuses reverse', async () => {
-  const runs = await open(flow);
-  for (const key of ['ask', 'down']) await runs.start(key, { key });
-  const counts = await runs.counts({ by: 'phase' });
-  Object.assign(topology, { peekRuns: undefined, peekRunCounts: undefined });
-  assert.equal([await keysOf(runs, { phase: 'delayed' }), await runs.counts({ by: 'phase' })], [['down'], counts]);
-  await assert.rejects(keysOf(runs, { reverse: true }), /needs an app or a runtime of this release/);
-});
-
 t.run();

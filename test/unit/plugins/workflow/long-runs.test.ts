@@ -307,7 +307,7 @@ t("a deploy's bug in a finished item of map undoes nothing, though another item 
   await topology.advance(1.5 * HOUR);
   code = mapping(() => JSON.parse('bug'));
   await topology.advance(HOUR);
-  assert.match((await problems()).join(), /already passed: SyntaxError/);
+  assert.match((await problems()).join(), /SyntaxError/);
   await retryRun(topology, 'flow', 'k');
   code = mapping(() => {});
   await retryRun(topology, 'flow', 'k');

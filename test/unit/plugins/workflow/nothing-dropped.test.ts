@@ -82,7 +82,7 @@ t('an event for an ended run is one dead letter, a request rejects each time, an
     const request = topology.request('payout', { type: 'refund', id: 'asked', partitionkey: 'k' });
     await assert.rejects(request, /"refund" is unread: its run has ended/);
   }
-  assert.equal(letters(), ['event "chargeback" is unread: its run has ended']);
+  assert.match(letters().join(), /^[^,]*event "chargeback" is unread: its run has ended$/);
 });
 
 t('each event that a run leaves unread is a dead letter, and its redrive reaches the next run', async () => {

@@ -313,10 +313,8 @@ class Play {
 
   /** The data of the events that the run has turned into dead letters at its end. */
   #unreadBy(run: Oracle): unknown[] {
-    const [pipeline, key] = this.#addressOf(run);
-    const letters = this.#real.deadLetters(pipeline).filter(({ cause }) => !cause.message.endsWith('has ended'));
-    const events = letters.map(({ event }) => unchecked<CloudEvent>(event));
-    return events.filter(({ partitionkey }) => partitionkey === key).map(({ data }) => data);
+    const all = this.#real.deadLetters().map(({ event }) => unchecked<CloudEvent>(event).data);
+    return all.filter((data) => run.accepted.includes(data));
   }
 
   async #compareRun(run: Oracle): Promise<void> {

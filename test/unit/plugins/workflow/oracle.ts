@@ -154,6 +154,8 @@ export class Oracle {
   program: Program;
   /** The last program that has moved the run. */
   fitting: Program;
+  /** The data of all events that it has had. */
+  readonly accepted: unknown[] = [];
   readonly inbox: { readonly type: string; readonly data: number; readonly atMs: number }[] = [];
   /** By wait. */
   readonly delivered: Record<string, number> = {};
@@ -217,6 +219,7 @@ export class Oracle {
 
   send(type: string, data: number): void {
     if (this.ending) return;
+    this.accepted.push(data);
     this.inbox.push({ type, data, atMs: this.#family.nowMs });
     this.#turn();
   }

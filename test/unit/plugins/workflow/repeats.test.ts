@@ -129,7 +129,9 @@ for (const [kind, define] of Object.entries({ job, workflow: flow, 'workflow wit
     await runs.start(2, { key, id: 'b' });
     const reason = kind === 'job' ? /dropped.*ifOpen is 'ignore'/ : /dropped.*a run with other data/;
     await assert.rejects(runs.result(key, { id: 'b' }), reason);
-    assert.equal([await runs.result(key), await runs.result(key, { id: 'a' })], [1, 1]);
+    if (kind === 'job') assert.is(await runs.result(key), 1);
+    else await assert.rejects(runs.result(key), /dead letter/);
+    assert.is(await runs.result(key, { id: 'a' }), 1);
     await runs.start(2, { key, id: 'b' });
     await assert.rejects(runs.result(key, { id: 'b' }), reason);
     assert.equal(calls, [1]);

@@ -89,19 +89,24 @@ t('one stored event starts a run, an open run gets the next, and an ended one is
   assert.equal([reads, topology.events('digest').length], [['a:a', 'a:b', 'c:c'], 3]);
 });
 
-t('what a return leaves unread passes on in order, counts once, and leaves plain events behind', async () => {
+t('what a return leaves unread passes on in order, counts once, and plain events become dead letters', async () => {
   await open(mailAll);
   await send('a');
   await topology.advance(1.5 * STEP_MS);
   for (const id of 'bc') {
-    await digests().send('ada', 'comment', 'plain');
+    await digests().send('ada', 'comment', `plain ${id}`);
     await sendEach([id, id]);
   }
   await rest();
   await sendEach('abc');
   await rest();
-  assert.equal([reads, deadIds()], [['a:a', 'b:b', 'b:c'], []]);
-  assert.match(log(), 'only events with start pass to the next run');
+  assert.equal(
+    [reads, deadIds()],
+    [
+      ['a:a', 'b:b', 'b:c'],
+      ['plain b', 'plain c'],
+    ],
+  );
 });
 
 t('a backlog passes through runs that never wait', async () => {

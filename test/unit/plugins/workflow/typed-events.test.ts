@@ -64,7 +64,7 @@ t('with start, send checks its event in the same way', async () => {
   assert.is(await loans.result('ada'), 500);
 });
 
-t('an invalid published event is dropped if it is early, and else a dead letter', async () => {
+t('an invalid published event is a dead letter, also if it is early', async () => {
   const loans = runsOf(topology, loan);
   await publish('paid', 'early');
   await loans.start('usual', { key: 'ada' });
@@ -72,8 +72,7 @@ t('an invalid published event is dropped if it is early, and else a dead letter'
   await publish('paid', 2);
   await loans.send('ada', 'closed');
   assert.is(await loans.result('ada'), 200);
-  assert.is(topology.deadLetters('loan').length, 1);
-  assert.match(JSON.stringify(topology.lines), 'drops an early event');
+  assert.is(topology.deadLetters('loan').length, 2);
 });
 
 t("a wait's own schema replaces the one in events", async () => {

@@ -104,7 +104,7 @@ t('an exhausted step holds its run for good, and a retry keeps its id, its check
   isDown = false;
   await retry();
   assert.equal([(await state()).result, new Set(calls).size, topology.deadLetters()], [[[7, 'up'], 1], 1, []]);
-  assert.match((await retry().catch(String)) ?? '', /an ended one is final/);
+  assert.match((await retry().catch(String)) ?? '', /is done: you can only retry a held run/);
 });
 
 const BUGS: Record<string, Run> = {
@@ -271,6 +271,7 @@ for (const [when, hours, checkpointed] of [
     const job = defineJob({
       name: 'mail',
       retry: { attempts: 1 },
+      keepMs: 168 * HOUR,
       run: ({ data }, call) => call.checkpoint(7).then(() => [flaky(call), data, call.resumed ?? null]),
     });
     const mail: Run = ({ call }) => call('mail', 'mail', { type: 'start', partitionkey: 'm', data: isDown });

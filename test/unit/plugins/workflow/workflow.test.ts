@@ -194,7 +194,7 @@ t('early events are taken in order, within a bound and keepMs; an ended run is f
   await send('n', 'too old');
   await topology.advance(DAY);
   assert.is(await topology.stateOf('flow', 'k'), undefined);
-  assert.equal(letters(), ['event "n" is unread: no run has started within keepMs']);
+  assert.match(letters().join(), /event "n" is unread: no run has started within keepMs$/);
   for (let n = 0; n <= 100; n += 1) await send('n', n);
   assert.match(letters().slice(1).join(), /^[^,]*no waitFor has asked for event "n", .* at most 100 early[^,]*$/);
   const [first, id] = unchecked<[string, string]>(await result());
@@ -510,7 +510,7 @@ t('after a deploy that lowers attempts, a step holds its run with its own error'
   await open(trying(9));
   await send('start');
   code = trying(1);
-  await topology.advance(HOUR);
+  await topology.advance(DAY);
   assert.match(await hold(), /step "call" failed: no$/);
   assert.equal(calls, []);
 });

@@ -6,7 +6,7 @@ import type { EventZnodes } from '../../../../events/shared/event-znodes.ts';
 import type { CheckedConfig, CheckedPipeline } from '../../../../pipelines/base/config/check-pipelines.ts';
 import type { Config } from '../../../../pipelines/base/config/pipeline-config.ts';
 import type { StoredTopics } from '../stored-topics.ts';
-import { WORKFLOW_VERSIONS } from './workflow-versions.ts';
+import { checkWorkflowVersions } from './workflow-versions.ts';
 
 export interface Upgrade {
   /** With the stored names. */
@@ -30,4 +30,4 @@ export interface UpgradeStep {
 }
 
 /** In their order. */
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [WORKFLOW_VERSIONS];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [{ check: checkWorkflowVersions }];
