@@ -82,6 +82,8 @@ export function removedIn({ mark }: OrderedStore, { stateful }: TablesOptions): 
 export interface LoadedCopy extends Omit<PartitionCopy, 'canEvict' | 'shrink'> {
   /** On another thread: resolves once that has applied the restored changes, and has room for more. Never rejects. */
   catchUp?(): Promise<void>;
+  /** On another thread: fetches what the app's thread needs to know of a table that is fully restored. Never rejects. */
+  summarize?(): Promise<void>;
 }
 
 export class PartitionCopy implements CachedTables {

@@ -190,7 +190,7 @@ async function readLog(readings: readonly Reading[], options: RestoreOptions): P
       signal.throwIfAborted();
     }
     if (logPartition === 0) await requireUnmoved(restores, options);
-    for (const reading of readings) reading.end(topic.hasOffsets);
+    await Promise.all(readings.map((reading) => reading.end(topic.hasOffsets)));
   } catch (error) {
     for (const reading of readings) reading.error ??= asError(error);
   }
@@ -271,13 +271,15 @@ class Reading {
     });
   }
 
-  end(hasOffsets: boolean): void {
+  async end(hasOffsets: boolean): Promise<void> {
     this.#attempt(() => {
       const { reached } = this.copy;
       const hasLastCommit = reached?.unreadId == null;
       this.#requireTrust({ ...this.#found, isComplete: true, hasLastCommit }, hasOffsets);
       this.copy.moveTo(hasOffsets && reached !== null ? { ...reached, atMs: this.#read.nowMs } : null);
     });
+    if (this.error === null) await this.copy.summarize?.();
+    this.error ??= this.copy.failure;
   }
 
   #requireTrust(found: TopicFindings, hasOffsets: boolean): void {

@@ -150,10 +150,12 @@ export interface TableCalls {
     table: number,
     plan: CopyPlan,
     place: LogPlace,
-  ): Promise<CopyNews & Pick<LoadedCopy, 'reached' | 'hasStore'> & { readonly plan: CopyPlan }>;
+  ): Promise<CopyHealth & Pick<LoadedCopy, 'reached' | 'hasStore'> & { readonly plan: CopyPlan }>;
   openEmpty(table: number, partition: number): void;
   restore(table: number, changes: readonly LoggedChange[]): void;
-  catchUp(table: number): Promise<CopyNews>;
+  catchUp(table: number): Promise<CopyHealth>;
+  /** Only at the end of a restore. Before that, its entries need not fit together, also in a copy that was saved halfway. */
+  summarize(table: number): CopyNews;
   /** `undo` takes back only the batch that is not sealed. */
   settle(table: number, how: 'seal' | 'commit' | 'rollback' | 'undo'): void;
   onCommitted(table: number, id: string): void;

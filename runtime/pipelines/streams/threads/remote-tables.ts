@@ -183,6 +183,10 @@ export class RemoteCopy implements LoadedCopy {
     await this.#follow(this.#link.ask('catchUp', this.state.id));
   }
 
+  async summarize(): Promise<void> {
+    await this.#follow(this.#link.ask('summarize', this.state.id));
+  }
+
   async save(): Promise<void> {
     await this.#follow(this.#link.ask('write', this.state.id, 'save'));
   }

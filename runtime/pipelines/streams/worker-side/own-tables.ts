@@ -51,7 +51,7 @@ export class OwnTables implements TableCalls {
     if (this.#isClosed) await this.close(table);
     // A growth may have given keys other partitions.
     forgetKeyPartitions();
-    return { ...this.newsOf(copy), plan, reached: copy.reached, hasStore: copy.hasStore };
+    return { ...healthOf(copy), plan, reached: copy.reached, hasStore: copy.hasStore };
   }
 
   openEmpty(table: number, partition: number): void {
@@ -68,8 +68,12 @@ export class OwnTables implements TableCalls {
     }
   }
 
-  async catchUp(table: number): Promise<CopyNews> {
+  async catchUp(table: number): Promise<CopyHealth> {
     await tableMemory.makeRoom();
+    return healthOf(this.copyOf(table));
+  }
+
+  summarize(table: number): CopyNews {
     return this.newsOf(this.copyOf(table));
   }
 
