@@ -1,4 +1,4 @@
-/** A key that `keyBy` gives passes no gate, so a step may store it in a new group while its erase runs (E717). */
+/** What a definition that merges does while an erase runs. A key that `keyBy` gives passes no gate (E717). */
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { unchecked } from '../../support/unchecked.ts';
-import { at, numbers, timeAt } from './support.ts';
+import { add, at, numbers, timeAt } from './support.ts';
 
 const t = suite('scenario/streams/erase-race');
 const ORDERS = 40;
@@ -80,6 +80,38 @@ t('a group that gets an erased key during the erase keeps the values of its othe
     slowCall.open();
     await app.close();
     folder.remove();
+  }
+});
+
+t('while its files are rewritten, a merge passes other keys on, and skips the erased events', async () => {
+  const totals = definePipeline('totals', (from) =>
+    from(numbers)
+      .keyBy((_, { key }) => key)
+      .scan(add, 0)
+      .keep(),
+  );
+  const config = {
+    ensemble: { replicas: 1, clientPort: 0, inMemory: true },
+    propagator: { use: 'log', options: { partitions: 1 } },
+    pipelines: [totals],
+  };
+  const app = await start({ config: unchecked(config), env: {}, log() {} });
+  try {
+    await app.pause('totals');
+    await app.publish('numbers', [at(0, 'gone', 100), at(1, 'stays', 1)]);
+    const partition = (await (await app.eventLog()).openTopic('numbers')).partition(0);
+    const rewrite = partition.erase.bind(partition);
+    partition.erase = async (request) => {
+      await app.resume('totals');
+      await app.publish('numbers', [at(2, 'gone', 5), at(3, 'stays', 2)]);
+      await eventually(async () => (await app.stateOf('totals', 'stays')) === 3);
+      return await rewrite(request);
+    };
+    await app.erase('gone');
+    await app.catchUp('totals');
+    assert.equal([await app.stateOf('totals', 'gone'), await app.stateOf('totals', 'stays')], [5, 3]);
+  } finally {
+    await app.close();
   }
 });
 

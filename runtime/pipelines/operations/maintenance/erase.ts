@@ -6,6 +6,7 @@
  *
  * While the gates are closed, no pipeline writes anything for the keys. So everything below the ends is old, and everything after them
  * comes from later events. After a crash, the erase starts over if the ends were not saved, and otherwise continues with them.
+ * Merges rest while the gates are closed, and then skip the keys' events below the ends, until those are gone.
  * A store is purged before its topic loses the tombstones, because an older store could no longer catch up with them.
  */
 
@@ -175,6 +176,7 @@ export class Erasure {
       if (!services.closing.aborted && intent.ends === null) local.writeIntent(null);
       throw error;
     });
+    if (this.#merging.length > 0) services.merges().resume({ keys: this.#keys, ends: new Map(ends) });
     for (const { intake } of this.#sinks) await this.#wait(intake.store.mirror.purge());
     for (const { parts } of this.#sinks) await this.#wait(Promise.resolve(parts.options.runner.states?.purge()));
     for (const storedName of intent.pipelines) await local.clearUnusedStores(storedName);

@@ -1,5 +1,7 @@
 /** Connects the `merge` generators with the other pipelines: what they wait for, and what waits for them. */
 
+import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import {
   mergePositionIn,
   movedInputsIn,
@@ -26,7 +28,7 @@ import { readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { Extents } from './feeder-reports.ts';
 import { type Feeders, idleTimesOf } from './feeders.ts';
 import type { FeedersHost, HostedPipeline } from './host.ts';
-import { type FeederWait, type MergedBatch, type MergeHost, MergeRun } from './merge-run.ts';
+import { type FeederWait, type MergedBatch, type MergedEvent, type MergeHost, MergeRun } from './merge-run.ts';
 import { OverdueNotice } from './overdue-notice.ts';
 import { Probe } from './probe.ts';
 import { Wakeups } from './wakeups.ts';
@@ -53,6 +55,13 @@ interface RunOptions {
   readonly taker?: { readonly isFull: boolean; onRoom: () => void };
 }
 
+/** The events that an erase is removing from local topics. */
+interface ErasedEvents {
+  readonly keys: KeyMatcher;
+  /** By topic and partition. */
+  readonly ends: ReadonlyMap<string, readonly number[]>;
+}
+
 export class Merges {
   readonly #host: FeedersHost;
   readonly #feeders: Feeders;
@@ -66,6 +75,7 @@ export class Merges {
   readonly #finishing = new Set<MergeRun>();
   readonly #progress: Wakeups;
   #isSuspended = false;
+  #erased: ErasedEvents | null = null;
 
   constructor(host: FeedersHost, feeders: Feeders) {
     this.#host = host;
@@ -101,6 +111,7 @@ export class Merges {
         this.#untilFed(config, seen, input, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
+      isErased: (event) => this.#erased !== null && isAmong(this.#erased, event),
       isSuspended: () => this.#isSuspended || taker?.isFull === true || !this.#mayRun(run, name),
       onWait: (cause) => this.#feeders.waits.note(name, 'merge', cause),
       onOverdue: this.#overdueListener(config, ended.signal),
@@ -156,7 +167,7 @@ export class Merges {
     return source === null || source.supervisor.isStopped ? null : (this.#latest.get(source) ?? null);
   }
 
-  /** For an erase: no merge may copy an event from a topic that still has it into one that has lost it. Resolves once they rest. */
+  /** While an erase deletes state: `keyBy` may give any event an erased key, and no gate would stop it. Resolves once they rest. */
   async suspend(): Promise<void> {
     this.#isSuspended = true;
     const { closing: signal } = this.#host.services;
@@ -164,8 +175,10 @@ export class Merges {
     await this.#until(async () => (isStoring() ? { type: 'waits', cause: '' } : PASSED), { onWait() {}, signal });
   }
 
-  resume(): void {
+  /** @param erased  what they skip until the next call, so that no merge brings back an event that its topic still has */
+  resume(erased: ErasedEvents | null = null): void {
     this.#isSuspended = false;
+    this.#erased = erased;
     for (const run of this.#runs.keys()) run.readAgain();
   }
 
@@ -318,4 +331,8 @@ export class Merges {
     }
     return seen;
   }
+}
+
+function isAmong({ keys, ends }: ErasedEvents, { topic, partition, stored }: MergedEvent): boolean {
+  return stored.offset < (ends.get(topic)?.[partition] ?? 0) && keys.has(keyOf(stored.event));
 }
