@@ -12,9 +12,9 @@ export const ENTRIES: Required<StepEntries> = {
     const owner = isShared(entry) ? null : ownerOf(entry);
     return owner?.entries.keyOfEntry(owner.name) ?? null;
   },
-  splitEntry(entry, table) {
+  splitEntry(entry, table, erased) {
     const owner = ownerOf(entry);
-    owner?.entries.splitEntry?.(owner.name, owner.partOf(table));
+    owner?.entries.splitEntry?.(owner.name, owner.partOf(table), erased);
   },
   onErase(entry, table) {
     const owner = ownerOf(entry);

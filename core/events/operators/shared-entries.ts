@@ -1,9 +1,12 @@
 /**
  * Entries of a step that hold the values of several keys (E717). All other entries belong to one key or to none.
  *
- * An erase and a growth go by keys, so they first have the step *split* such an entry into ordinary ones. The change log keeps its earlier
- * records, which no step ever reads. So each record lists its keys in one form, and an erase finds them without the step.
+ * An erase and a growth go by keys, so they first have the step *split* such an entry. The change log keeps its earlier records, which
+ * no step ever reads. So each record lists its keys in one form, and an erase finds them without the step.
  */
+
+import type { KeyMatcher } from '../envelope/key-selection.ts';
+import type { StateStore } from './state-store.ts';
 
 /** What the name of such an entry begins with, after its step's prefix. The rest must not contain a key. */
 export const SHARED = '\u0002shared\u0000';
@@ -15,6 +18,12 @@ export interface SharedValue {
   /** Each key of which the value has any bytes, also if the step no longer needs those. */
   readonly keys: readonly string[];
 }
+
+/**
+ * For a growth, it replaces the entry by entries that each have one key. For an erase, it drops the values of the `erased` keys, and keeps
+ * the others together: an entry for each of those would multiply the records that the erase writes and reads.
+ */
+export type SplitEntry = (name: string, state: StateStore, erased?: KeyMatcher) => void;
 
 const NO_KEYS: readonly string[] = [];
 

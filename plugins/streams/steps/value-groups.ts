@@ -1,5 +1,5 @@
 /**
- * Waiting values that share one entry (E718). A group is sorted by time and number, and never changes.
+ * Waiting values that share one entry (E718). A group is sorted by time and number, and only an erase changes it.
  *
  * State: `<shared>w<number>` holds a group, with the number of its first value. Its *cursor* is an entry among the single values
  * (waiting.ts), in the place of the group's next one. So taking a value moves only that small entry, and a group is read only when it is due.
@@ -7,6 +7,7 @@
  */
 
 import { type StateStore, timeKey } from 'threadkeeper/plugin';
+import type { KeyMatcher } from '../../../core/events/envelope/key-selection.ts';
 import { SHARED, type SharedValue } from '../../../core/events/operators/shared-entries.ts';
 import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import type { TimedEntry } from '../../../core/events/operators/time-index.ts';
@@ -191,14 +192,17 @@ export function withGroupEntries(others: StepEntries): StepEntries {
 }
 
 /** The values before its cursor have left. */
-function splitGroup(name: string, state: StateStore): void {
+function splitGroup(name: string, state: StateStore, erased?: KeyMatcher): void {
   const group = state.get(name) as Group;
   const names = group.members.map(([timeMs, number]) => cursorNameOf(timeMs, number));
   const first = names.findIndex((one) => isCursor(state.get(one)));
   invariant(first >= 0, 'E718: a group has its cursor', { number: numberOf(group) });
   state.delete(name);
   state.delete(names[first] as string);
-  for (let at = first; at < names.length; at += 1) putValue(state, headAt(group, at));
+  const waiting = names.slice(first).map((_, at) => headAt(group, first + at));
+  const kept = waiting.filter(({ item }) => erased?.has(item.key) !== true);
+  if (erased === undefined) for (const value of kept) putValue(state, value);
+  else putInGroups(state, kept);
 }
 
 /** How many values are due at that time, up to `max`. */

@@ -79,6 +79,20 @@ t("a backlog in which each pair has its own key takes under a fifth of 0.1.3's r
   assert.ok(length <= (2 * orders.length * FORMER_RECORDS) / 5, `${length} records`);
 });
 
+t('an erase writes a few records for each group that has an erased key, and none for its other values', async () => {
+  await open(1);
+  const orders = upTo(2000);
+  const erased = orders.filter((n) => n % 50 === 0);
+  await workOff(orders.map((n) => at(n, keyOf(n), n)));
+  const { length: before } = await namesOfRecords();
+  await app.erase(erased.map(keyOf));
+  const { length: after } = await namesOfRecords();
+  assert.ok(after - before <= 8 * erased.length, `${after - before} records`);
+  await workOff(orders.map((n) => at(2000, keyOf(n), -n)));
+  const expected = orders.filter((n) => n % 50 !== 0).map((n) => JSON.stringify({ left: n, right: -n }));
+  assert.equal(await pairs(), expected.sort());
+});
+
 t('groups on disk continue after a restart, an erase and a growth, and the erased key leaves no trace', async () => {
   process.env.TK_TEST_OPERATOR_CACHE_BYTES = '20000';
   const pay = (orders: readonly number[]) => workOff(orders.map((n) => at(2000, keyOf(n), -n)));

@@ -1,7 +1,7 @@
 /**
  * Stores the values of the step `join` in groups where that pays, and gives the same results as if all were single (E741).
  *
- *     a batch brings values ──flush──▶ many: groups ──an erase or a growth──▶ single values
+ *     a batch brings values ──flush──▶ many: groups ──a growth──▶ single values
  *                                 └──▶ a few: single values
  *
  * Most keys have only one value on a side, so a group has many keys, and an index in memory leads from a key to its groups. A value stays
@@ -9,6 +9,7 @@
  */
 
 import type { StateStore } from 'threadkeeper/plugin';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { CacheKind } from '../../../../core/events/operators/state-store.ts';
 import {
   byTimeAndPlace,
@@ -21,7 +22,7 @@ import {
   type Waiting,
 } from '../../../operators/shared/join-values.ts';
 import { BatchValues } from './batch-values.ts';
-import { Directory, HEADS, type Member, takeGroup } from './stored-groups.ts';
+import { Directory, eraseInGroup, HEADS, type Member, takeGroup } from './stored-groups.ts';
 
 interface GroupRules {
   readonly goesAlone: (side: Side) => boolean;
@@ -122,8 +123,9 @@ export class GroupedValues<Payload> implements JoinValues<Payload> {
   }
 }
 
-/** See `StepEntries.splitEntry`. */
-export function splitGroup(name: string, state: StateStore): void {
+/** See `SplitEntry`. */
+export function splitGroup(name: string, state: StateStore, erased?: KeyMatcher): void {
+  if (erased !== undefined) return eraseInGroup(state, name, erased);
   const singles = new SingleValues({ goesAlone: () => false, repeatsPlaces: false });
   for (const member of takeGroup(state, name)) singles.put(state, member);
 }

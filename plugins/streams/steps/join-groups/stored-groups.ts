@@ -1,6 +1,6 @@
 /**
  * The entries of a join's groups. A group has values of any keys that one batch has brought, in the order of their times. It is written
- * once, and deleted when its last value has expired. A match or an expiry changes only its small entries.
+ * once, unless an erase takes values out, and deleted when its last value has expired. A match or an expiry changes only its small entries.
  *
  * | entry | holds |
  * |---|---|
@@ -12,6 +12,7 @@
  */
 
 import { ringHash, type StateStore } from 'threadkeeper/plugin';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { SHARED, type SharedValue } from '../../../../core/events/operators/shared-entries.ts';
 import { TimeIndex } from '../../../../core/events/operators/time-index.ts';
 import type { Waiting } from '../../../operators/shared/join-values.ts';
@@ -97,7 +98,7 @@ export function deleteValues(state: StateStore, number: number): void {
   state.delete(MARKS + number);
 }
 
-/** For an erase or a growth. @returns the values that were still waiting in it */
+/** For a growth. @returns the values that were still waiting in it */
 export function takeGroup(state: StateStore, name: string): readonly Member[] {
   const { number, members, expired } = openGroup(state, Number(name.slice(SHARED.length)));
   const { count, next, checksum } = summaryIn(state);
@@ -106,6 +107,17 @@ export function takeGroup(state: StateStore, name: string): readonly Member[] {
   state.delete(HASHES + number);
   saveSummary(state, { count: count - 1, next, checksum: mixed(checksum, number) });
   return members.filter(({ isGone }) => !isGone);
+}
+
+/** Writes the group again, without the values of these keys. */
+export function eraseInGroup(state: StateStore, name: string, erased: KeyMatcher): void {
+  const members = takeGroup(state, name).filter(({ key }) => !erased.has(key));
+  if (members.length === 0) return;
+  const number = Number(name.slice(SHARED.length));
+  const hashes = members.map(({ key }) => hashOf(key));
+  const { count, next, checksum } = summaryIn(state);
+  putGroup(state, { number, members, hashes });
+  saveSummary(state, { count: count + 1, next, checksum: hashes.reduce(mixed, mixed(checksum, number)) });
 }
 
 /**
