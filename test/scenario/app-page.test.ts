@@ -49,7 +49,7 @@ for (const role of ['owner', 'guest']) {
     assert.is((await app.statusOf('mail')).state, 'paused');
     assert.match(lines.join('\n'), 'page: pipelines.pause, pipeline mail; by a user of app.page');
     assert.is((await post('status', { host: 'localhost:3000', 'sec-fetch-site': 'same-origin' }, '{}')).status, 200);
-    assert.is((await post('status', {}, ' '.repeat(9 << 20))).status, 413);
+    assert.is((await post('status', {}, ' '.repeat(41 << 20))).status, 413);
   });
 }
 

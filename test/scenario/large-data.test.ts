@@ -1,8 +1,10 @@
-/** A job's large data becomes text in the call, and stays text until `run` (E377). */
+/** A job's large data becomes text in the call, and stays text until `run` (E377). Events have one limit of size in every role. */
 
+import { definePipeline, type Stream } from '../../plugins/streams/index.ts';
 import { defineJob, type RunsHandle, runsOf } from '../../plugins/workflow/index.ts';
 import { defineApp, joinRuntime } from '../../runtime/app/index.ts';
 import { testTopology } from '../../runtime/app/testing.ts';
+import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -96,6 +98,48 @@ t("a guest's start is parsed and encoded once more, when it reaches the owner", 
   await opened(defineApp({ handlers: [save], signals: false, ...options })).start();
   const guest = opened(await joinRuntime({ ...options, pipelines: false }));
   await assertPasses(runsOf(guest, save), { count: 3, most: 5 });
+});
+
+t('an event of nearly 16 MiB can be published in every role, and a larger one is refused with its key', async () => {
+  const { config, ...others } = newOptions();
+  const options = { ...others, config: { ...config, topics: { files: { propagator: 'log' } } } };
+  const owner = opened(defineApp({ signals: false, ...options }));
+  await owner.start();
+  const guest = opened(await joinRuntime({ ...options, pipelines: false }));
+  const topology = opened(await testTopology({ topics: { files: { propagator: 'log' } } }));
+  const file = (bytes: number) => ({ type: 'file', partitionkey: 'ada', data: 'x'.repeat(bytes) });
+  for (const role of [owner, guest, topology]) {
+    await role.publish('files', file((16 << 20) - (65 << 10)));
+    await assert.rejects(role.publish('files', file(16 << 20)), /the event for key "ada" is too large/);
+  }
+  await assert.rejects(owner.publish('files', file(40 << 20)), /the event for key "ada" is too large/);
+});
+
+t('a value that is too large for its topic or its table names the step and the key', async () => {
+  const large = () => 'x'.repeat(16 << 20);
+  const ends = {
+    sent: [(values) => values.map(large).to('out'), 'the output of step to in topic out for key "shop" is too large'],
+    kept: [(values) => values.map(large).keep({ name: 'totals' }), 'step totals, key "shop": its value cannot be kept'],
+    summed: [
+      (values) =>
+        values
+          .scan(large, '', { name: 'sum' })
+          .filter(() => false)
+          .to('out'),
+      'the state of step sum for key "shop" is too large',
+    ],
+  } satisfies Record<string, [(values: Stream<unknown>) => Stream<unknown, unknown>, string]>;
+  const handlers = Object.entries(ends).map(([name, [end]]) =>
+    definePipeline(name, (from) => end(from('in').keyBy(() => 'shop'))),
+  );
+  const { config, ...others } = newOptions();
+  const app = opened(defineApp({ handlers, signals: false, ...others, config: { ...config, topics: { out: {} } } }));
+  await app.publish('in', { type: 'order', partitionkey: 'ada', data: 1 });
+  for (const [name, [, message]] of Object.entries(ends)) {
+    await app.catchUp(name);
+    await eventually(async () => (await app.deadLetters(name)).length > 0);
+    assert.match((await app.deadLetters(name))[0]?.cause.message ?? '', message);
+  }
 });
 
 t('a test topology keeps the text too', async () => {

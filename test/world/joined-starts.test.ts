@@ -90,7 +90,7 @@ t('each start keeps its own context, data and error', () =>
     ];
     await thread.sleep(1000);
     const errors = outcomes.flatMap((outcome, at) => (typeof outcome === 'string' ? `${at}: ${outcome}` : []));
-    assert.match(errors.join('\n'), /^2: .*not this one.*\n7: .*more than the log takes$/);
+    assert.match(errors.join('\n'), /^2: .*not this one.*\n7: .*is too large: .* the log takes \d+$/);
     assert.equal(sortedData(stored), [0, 1, 3, 4, 5, 6, 8]);
     assert.ok(stored.every((event) => event.caller === Number(event.data)));
   }),

@@ -45,8 +45,8 @@ export function stateEvent({ partition, operator, key, value }: LoggedChange, id
 }
 
 /** Null for an event that does not belong to a change log. */
-export function readStateEvent({ type, partitionkey, data }: CloudEvent): LoggedChange | null {
-  if (type !== STATE_TYPE || partitionkey === undefined) return null;
+export function readStateEvent({ type, partitionkey, data }: EventInit): LoggedChange | null {
+  if (type !== STATE_TYPE || typeof partitionkey !== 'string') return null;
   const parts = partsOf(partitionkey);
   if (!Array.isArray(parts) || parts.length !== 3) return null;
   const [partition, operator, key]: readonly unknown[] = parts;

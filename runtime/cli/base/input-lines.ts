@@ -15,8 +15,8 @@ export interface InputLine {
   readonly number: number;
 }
 
-/** Bytes of the longest line. */
-const INPUT_LINE_MAX = 5 << 20;
+/** Bytes of the longest line. It has room for the largest event. */
+const INPUT_LINE_MAX = 17 << 20;
 
 const NEWLINE = 0x0a;
 

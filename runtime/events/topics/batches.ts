@@ -4,6 +4,7 @@ import type { ProducerStamp } from '../../../core/events/batch-bytes/batch-buffe
 import { type BatchHeader, nextOffsetOf, readBatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
 import { carriedBy, type RawRecord } from '../../../core/events/envelope/carried-record.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { EventTooLargeError } from '../../../core/events/envelope/event-size.ts';
 import { recordBytesOf, recordToWrite } from '../../../core/events/envelope/passed-record.ts';
 import { dataTextOf } from '../../../core/events/envelope/text-data.ts';
 import { EventBatchWriter } from '../../../core/events/records/event-batch-writer.ts';
@@ -214,10 +215,10 @@ export function eventBytes(event: CloudEvent): number {
   const carried = carriedBy(event);
   if (carried !== undefined) return passedBytes(event, carried.size);
   const text = dataTextOf(event);
-  if (text !== undefined) return ATTRIBUTES_BYTES + checkedBytes(Buffer.byteLength(text));
+  if (text !== undefined) return ATTRIBUTES_BYTES + checkedBytes(event, Buffer.byteLength(text));
   const { data, data_base64: base64 } = event;
   const bytes = ATTRIBUTES_BYTES + (base64 === undefined ? valueBytes(data, 0) : base64.length);
-  return bytes < LARGE_BYTES ? bytes : checkedBytes(Buffer.byteLength(base64 ?? JSON.stringify(data)));
+  return bytes < LARGE_BYTES ? bytes : checkedBytes(event, Buffer.byteLength(base64 ?? JSON.stringify(data)));
 }
 
 /** Its value is either the record's or newly written. An unchanged record can be nested to any depth. */
@@ -228,7 +229,7 @@ function passedBytes(event: CloudEvent, recordBytes: number): number {
   } catch {
     // The exact measure decides.
   }
-  return checkedBytes(recordBytesOf(recordToWrite(event)));
+  return checkedBytes(event, recordBytesOf(recordToWrite(event)));
 }
 
 /** Why no topic of the log can ever take the event; null: nothing prevents it. */
@@ -241,9 +242,10 @@ export function eventFault(event: CloudEvent): string | null {
   }
 }
 
-function checkedBytes(bytes: number): number {
-  if (bytes <= BATCH_BYTES_MAX - ATTRIBUTES_ROOM) return bytes;
-  throw new RangeError(`data: ${bytes} bytes are more than the log takes`);
+function checkedBytes(event: CloudEvent, bytes: number): number {
+  const max = BATCH_BYTES_MAX - ATTRIBUTES_ROOM;
+  if (bytes <= max) return bytes;
+  throw new EventTooLargeError(event, `its data has ${bytes} bytes, and the log takes ${max}`);
 }
 
 function valueBytes(value: unknown, depth: number): number {

@@ -29,9 +29,10 @@ import { withoutPrefix } from './proxy-prefix.ts';
 export const WAITING_MAX = 8192;
 /** How long `close` waits for the calls that have begun. */
 export const LAST_CALLS_MS = 2000;
-export const BODY_BYTES_MAX = 8 << 20;
+/** It has room for the largest publish: see publish-batches.ts. */
+export const BODY_BYTES_MAX = 40 << 20;
 /** For all bodies that are arriving. */
-const BODIES_BYTES_MAX = 32 << 20;
+const BODIES_BYTES_MAX = 128 << 20;
 /** What a chunk takes in memory beside its bytes. */
 const CHUNK_BYTES = 256;
 const WRONG_PASSWORD_MS = 500;

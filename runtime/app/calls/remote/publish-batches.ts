@@ -5,14 +5,15 @@
 
 import { AsyncResource } from 'node:async_hooks';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { EventTooLargeError } from '../../../../core/events/envelope/event-size.ts';
 import { recordsJsonOf } from '../../../../core/events/envelope/record-json.ts';
 import { dataTextOf, withoutText } from '../../../../core/events/envelope/text-data.ts';
 import { stringifyData } from '../../../../core/kit/deep-data.ts';
 import type { Stored } from '../operations/publish-queue.ts';
 import type { PublishCall, Transport } from '../operations/transport.ts';
 
-/** The server takes 8 MiB. */
-const CALL_BYTES_MAX = 7 << 20;
+/** For every role, and below the server's `BODY_BYTES_MAX`. An event of 16 MiB fits, also with the Kafka record that it carries. */
+const CALL_BYTES_MAX = 39 << 20;
 const BATCH_BYTES_MAX = 1 << 20;
 
 type Encoded = Pick<PublishCall, 'json' | 'text' | 'records' | 'count' | 'bytes'>;
@@ -24,11 +25,14 @@ export function encodeEvents(events: readonly EventInit[]): Encoded {
   const carried = recordsJsonOf(events);
   const records = carried && JSON.stringify(carried);
   const bytes = Buffer.byteLength(json) + Buffer.byteLength(text ?? '') + Buffer.byteLength(records ?? '');
-  if (bytes > CALL_BYTES_MAX)
-    throw new RangeError(
-      `these events take ${bytes} bytes, and a remote publish takes ${CALL_BYTES_MAX} at most: send fewer at once`,
-    );
+  if (bytes > CALL_BYTES_MAX) throw tooLarge(events, bytes);
   return { json, text, records, count: events.length, bytes };
+}
+
+function tooLarge([first, second]: readonly EventInit[], bytes: number): RangeError {
+  const limit = `${bytes} bytes, and one call of publish takes ${CALL_BYTES_MAX} at most`;
+  if (first !== undefined && second === undefined) return new EventTooLargeError(first, `it has ${limit}`);
+  return new RangeError(`these events have ${limit}: send fewer at once`);
 }
 
 export class PublishBatches {

@@ -1,6 +1,7 @@
 /** What comes back from a handler: plain facts about events, never a throw. The outcomes of one key come in order. */
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import type { EventTooLargeError } from '../../../../core/events/envelope/event-size.ts';
 import type { ChangedTable } from '../../../../core/events/operators/joined-changes.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { KeptChanges } from '../../../../core/events/results/kept-changes.ts';
@@ -55,6 +56,8 @@ export interface OperatorBatch {
   readonly hasMoreDue?: boolean;
   /** Call it if the commit is refused. True: a result or a failed event may be at fault, and will fail by itself in the next run. Never rejects. */
   readonly blameResult?: () => Promise<boolean>;
+  /** Puts the step and the key into the error's message. */
+  readonly describe?: (error: EventTooLargeError) => void;
   /** Whether `blameResult` has returned true. */
   readonly isBlamed?: () => boolean;
 }

@@ -19,6 +19,7 @@
 
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { EventTooLargeError } from '../../../../core/events/envelope/event-size.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { countChanges, JoinedChanges } from '../../../../core/events/operators/joined-changes.ts';
 import { countIn } from '../../../../core/events/records/event-range.ts';
@@ -461,6 +462,7 @@ export class Committer implements Commits, HeldCommits {
    */
   async #refuseUnlessBlamed(commit: Commit, error: unknown): Promise<void> {
     const { signal, listener } = this.#options;
+    if (error instanceof EventTooLargeError) batchOf(commit)?.describe?.(error);
     const blameResult = error instanceof FencedError ? undefined : batchOf(commit)?.blameResult;
     if (blameResult === undefined) return this.#refuse(commit, error);
     const isBlamed = await blameResult();

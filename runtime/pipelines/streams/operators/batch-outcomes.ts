@@ -8,7 +8,10 @@
  */
 
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
+import type { EventTooLargeError } from '../../../../core/events/envelope/event-size.ts';
 import { countChanges } from '../../../../core/events/operators/joined-changes.ts';
+import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
+import { bytesOf } from '../../../../core/events/operators/state-values.ts';
 import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import { countIn } from '../../../../core/events/records/event-range.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
@@ -65,6 +68,7 @@ export class BatchOutcomes {
       result: { ...result, events: published, replies: [...output.replies, ...replies, ...(result.replies ?? [])] },
       batch: {
         ...this.#blameOf(output, failed),
+        describe: (error) => this.#describe(error, output),
         call: result.events?.length ? call : undefined,
         discarded,
         inputTimes: output.inputTimes,
@@ -129,6 +133,26 @@ export class BatchOutcomes {
     if (failed.size > 0) return { blameResult: async () => runAlone(failed) };
     if (refused === null || results === undefined || results.outputs.length === 0) return {};
     return { blameResult: () => refused.blame(results), isBlamed: () => results.isBlamed };
+  }
+
+  /** Only the commit finds a record too large, and by then it is an event like any other. */
+  #describe(error: EventTooLargeError, { emitted }: BatchOutput): void {
+    const { links, entryKeyFinders } = this.#parts;
+    const steps = links[0]?.operator.steps?.outlines;
+    const { id, partitionkey } = error.event;
+    const change = readStateEvent(error.event);
+    if (change !== null) {
+      const step = steps?.find(({ kind, name }) => change.key.startsWith(`${kind}:${name}:`));
+      const owner = step === undefined ? `operator ${change.operator}` : `step ${step.name}`;
+      return error.describeAs(`the state of ${owner}`, entryKeyFinders.get(change.operator)?.(change.key));
+    }
+    const own = emitted.filter(({ event }) => event.id === id && event.partitionkey === partitionkey);
+    // One value may have gone to several topics, under the same id.
+    const { topic } = own.toSorted((one, other) => bytesOf(other.event.data) - bytesOf(one.event.data))[0] ?? {};
+    if (topic === undefined) return;
+    const names = steps?.filter((step) => step.kind === 'to' && step.topic === topic).map(({ name }) => name) ?? [];
+    const by = names.length === 0 ? '' : ` of step ${names.join(' or ')}`;
+    error.describeAs(`the output${by} in topic ${topic}`, partitionkey);
   }
 
   /** Marks the outputs of a reprocess. Most keep their input's id, so a later `dedupeMs` or `sql` would take them for duplicates. */

@@ -10,6 +10,9 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { PlacedResult } from './bad-results.ts';
 import type { NotedResults } from './refused-results.ts';
 
+/** Of a key in a message. Its length may be the fault. */
+const KEY_CHARS_MAX = 200;
+
 export interface BatchOutput {
   readonly discards: ChainDiscard[];
   /** The events that are applied or given up. From a worker thread, they may be ranges. */
@@ -72,8 +75,9 @@ export function encodeKept(
 ): KeptChanges | undefined {
   if (kept === null || link === undefined) return undefined;
   const changes = kept.encode(check, topic);
-  for (const { event, error, partition, offset } of kept.failed) {
-    const cause = new Error(`its value cannot be kept: ${messageOf(error)}`, { cause: error });
+  for (const { event, error, partition, offset, kept: value } of kept.failed) {
+    const place = `step ${value.table || 'keep'}, key ${JSON.stringify(value.key.slice(0, KEY_CHARS_MAX))}`;
+    const cause = new Error(`${place}: its value cannot be kept: ${messageOf(error)}`, { cause: error });
     badResults.push({ partition, offset, event, at: null, error: new OperatorError(link, cause) });
   }
   return changes;

@@ -82,7 +82,7 @@ t('a refusal has the class and the code that it has over HTTP', async () => {
   const refusalOf = (route: string) => link.call(route, '{}').catch(({ name, code }) => [name, code]);
   assert.equal(await refusalOf('ODD'), ['TypeError', 'ODD']);
   assert.equal(await refusalOf('UNKNOWN_REQUEST'), ['RuntimeConnectionError', 'REFUSED']);
-  await assert.rejects(link.call('change', ' '.repeat(9 << 20)), /more than 8388608 bytes/);
+  await assert.rejects(link.call('change', ' '.repeat(41 << 20)), /more than 41943040 bytes/);
 });
 
 t(
