@@ -161,6 +161,8 @@ t('a frozen worker that wakes up gets its partitions and elections back, and com
   await eventually(async () => (await childrenOf('processes')).length === 0, PATIENCE);
   const upgraded = await started('new', optionsOf('new'));
   await sales.check(upgraded);
+  // It writes the znode that has the fences.
+  await upgraded.call('reprocess', 'last');
 
   old.signal('SIGCONT');
   const isBack = async () => (await upgraded.status()).findings?.some(({ code }) => code === 'old-release');

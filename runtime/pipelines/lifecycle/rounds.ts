@@ -1,11 +1,11 @@
 /**
- * The round of each pipeline that was reprocessed, and the reprocesses that are not complete, in one znode. An app that has never
- * reprocessed has no such znode. operations/reprocess writes it.
+ * The round of each pipeline that was reprocessed, and the reprocesses that are not complete, in one znode. operations/reprocess
+ * writes it. Without a reprocess, only an upgrade creates it (fenced-rounds.ts).
  */
 
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { unfenced } from '../../compat/pipelines/fenced-rounds.ts';
+import { unfenced, withFences } from '../../compat/pipelines/fenced-rounds.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
@@ -52,6 +52,8 @@ interface RoundsOptions {
 export class Rounds {
   /** As of the last `load`. New stages take their round from here. */
   stored: StoredRounds = new Map();
+  /** The znode as it was then. */
+  json: unknown;
   version = -1;
   readonly #options: RoundsOptions;
 
@@ -83,7 +85,7 @@ export class Rounds {
       const stored = all.get(storedName);
       return stored?.round === round ? new Map(all).set(storedName, change(stored)) : all;
     };
-    await updateJson({ ...this.#options, path: ROUNDS_PATH }, (json) => Object.fromEntries(changed(roundsIn(json))));
+    await updateJson({ ...this.#options, path: ROUNDS_PATH }, (json) => withFences(changed(roundsIn(json)), json));
     this.stored = changed(this.stored);
   }
 
@@ -96,9 +98,10 @@ export class Rounds {
   }
 
   /** Waits while the ensemble is unavailable. */
-  async read(): Promise<Pick<Rounds, 'stored' | 'version'>> {
+  async read(): Promise<Pick<Rounds, 'stored' | 'json' | 'version'>> {
     const found = await retry(() => this.#options.znodes.read(ROUNDS_PATH), this.#options);
-    return { stored: roundsIn(jsonIn(found?.data ?? null)), version: found?.version ?? -1 };
+    const json = jsonIn(found?.data ?? null);
+    return { stored: roundsIn(json), json, version: found?.version ?? -1 };
   }
 
   /**

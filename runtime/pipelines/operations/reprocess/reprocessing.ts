@@ -13,6 +13,7 @@ import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/
 import { FIRST_ROUND, roundAfter } from '../../../../core/events/reprocess/round.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { withFences } from '../../../compat/pipelines/fenced-rounds.ts';
 import { commitOnce, updateJson } from '../../../events/shared/znodes.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { retry } from '../../../kit/retry.ts';
@@ -125,7 +126,7 @@ export class Reprocessing {
         const steps = { ...(hasGrown && { growths }), ...(countLate && { countsLate: { after: names.slice(0, at) } }) };
         all.set(config.storedName, { round, pending, ...steps });
       }
-      return Object.fromEntries(all);
+      return withFences(all, json);
     });
     for (const text of report.warnings) seams.log.info(`reprocess of ${report.pipeline}: ${text}`);
   }
@@ -220,7 +221,7 @@ export class Reprocessing {
       if (error instanceof FencedError) return error.message;
       throw error;
     }
-    const data = Buffer.from(JSON.stringify(Object.fromEntries(after)));
+    const data = Buffer.from(JSON.stringify(withFences(after, rounds.json)));
     // After a conflict, the next look shows what is left to do.
     await commitOnce(znodes, [{ type: 'set', path: ROUNDS_PATH, data, version: rounds.version }], (call) =>
       retry(call, { time: seams, signal: closing }),

@@ -14,8 +14,7 @@ import { PRODUCER_IDS_PATH } from '../../../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../../../core/kit/errors.ts';
 import { isGuardName } from '../../../../compat/app/guarded-names.ts';
 import type { EventZnodes } from '../../../../events/shared/event-znodes.ts';
-import { HISTORY_PATH } from '../../../config/live/config-history.ts';
-import { readLiveProcesses } from '../../health/process-facts.ts';
+import { PROCESSES_PATH, readLiveProcesses } from '../../health/process-facts.ts';
 import { CATALOG_PATH, readCatalog } from '../catalog-znodes.ts';
 import { refuseOlderWorkers } from './older-processes.ts';
 import type { Upgrade } from './steps.ts';
@@ -50,6 +49,8 @@ export interface UpgradeHost extends Pick<Upgrade, 'config' | 'checked' | 'znode
 export async function upgradeData(host: UpgradeHost): Promise<void> {
   const { znodes, checked } = host;
   const own = checked.pipelines.map(({ config }) => config.storedName);
+  // A server for other workers leaves that to them, because only they fence the old ones.
+  if (own.length === 0 && host.ownId === undefined && (await znodes.read(PROCESSES_PATH)) !== null) return;
   let awaited: string | undefined;
   for (;;) {
     const stored = (await readRemainder(znodes)) ?? (await surveyData(znodes));
@@ -129,14 +130,10 @@ async function readRemainder(znodes: EventZnodes): Promise<StoredRemainder | nul
 }
 
 async function surveyData(znodes: EventZnodes): Promise<StoredRemainder> {
-  const [{ entries }, history, ids] = await Promise.all([
-    readCatalog(znodes),
-    znodes.children(HISTORY_PATH),
-    znodes.read(PRODUCER_IDS_PATH),
-  ]);
+  const [{ entries }, ids] = await Promise.all([readCatalog(znodes), znodes.read(PRODUCER_IDS_PATH)]);
   const hasOldLog = ids !== null && parseJsonZnode(PRODUCER_IDS_PATH, ids.data).format !== DATA_FORMAT;
   const earlier = entries.map(({ storedName }) => storedName);
-  return { isFirst: hasOldLog || history.length > 0 || earlier.length > 0, earlier, version: null };
+  return { isFirst: hasOldLog || earlier.length > 0, earlier, version: null };
 }
 
 /** The first call writes the format, to the catalog and to the event log at once. @returns false if another process was faster */
