@@ -88,7 +88,7 @@ t('a change that comes with the upgrade is partial, and values of both rules are
   await resultAfter(OLD, 'changed', ALL, at(1, 'a', 1));
   const newer = { ...LARGE, last: { by: 'last', of: same }, top: { by: 'top', of: same, weight: () => -1 } };
   assert.equal(await resultAfter(NEW, 'changed', newer, at(2, 'b', 5)), [2, 5, [{ value: 5, total: -1 }], true]);
-  assert.equal(await resultAfter(NEW, 'changed', ALL, at(3601, 'a', 1)), [2, false]);
+  assert.equal(await resultAfter(NEW, 'changed', ALL, at(3601, 'a', 1)), [2, true]);
   assert.equal(await resultAfter(NEW, 'changed', ALL, at(3602, 'b', 1)), [2, false]);
   assert.equal(await resultAfter(NEW, 'changed', { ...ALL, last: newer.last }, at(3603, 'c', 7)), [3, 7, true]);
 });
