@@ -97,12 +97,14 @@ t('a directory goes back and forth between us and Apache ZooKeeper 3.9, each wit
 
 t("an app's own znodes, which are closed here, need no super user on Apache ZooKeeper", async () => {
   const dataDir = join(directory.path, 'data');
-  const pipelines = [{ name: 'p', topic: 't', propagator: 'memory', handler: 'log' }];
+  const pipeline = { name: 'p', topic: 't', propagator: 'memory', handler: 'log' };
   const log = (): void => {};
-  await (await start({ config: { ensemble: { replicas: 1, clientPort: 0, dataDir }, pipelines }, log })).close();
+  await (
+    await start({ config: { ensemble: { replicas: 1, clientPort: 0, dataDir }, pipelines: [pipeline] }, log })
+  ).close();
   apache = await startApacheZooKeeper({ classPath, dataDirs: [dataDir] });
   const ensemble = { connect: apache.connectString, dataDir: join(directory.path, 'worker') };
-  const moved = await start({ config: { ensemble, pipelines: [{ ...pipelines[0], name: 'p', inFlightMax: 7 }] }, log });
+  const moved = await start({ config: { ensemble, pipelines: [{ ...pipeline, inFlightMax: 7 }] }, log });
   try {
     assert.is((await moved.liveConfig.rollback(1)).number, 3);
   } finally {
