@@ -90,7 +90,7 @@ t('a step that fails before an inline workflow awaits it does not end the host',
     import { defineWorkflow } from ${JSON.stringify(import.meta.resolve('threadkeeper/workflow'))};
     process.on('unhandledRejection', () => process.exit(9));
     async function run(_event, { step }) {
-      const book = async () => await step('hotel', () => Promise.reject(new Error('full')), { attempts: 1 });
+      const book = async () => await step('hotel', () => Promise.reject(new Error('full')), { attempts: 1, onExhausted: 'throw' });
       const booking = book();
       for (const name of ['flight', 'car']) await step(name, () => {});
       return await booking.catch(({ message }) => message);

@@ -13,7 +13,13 @@ import {
   type ReadableSpan,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
-import { defineGenerator, defineHandler, type EventInit, type Plugin } from '../../../core/hooks/index.ts';
+import {
+  defineGenerator,
+  defineHandler,
+  type EventInit,
+  NonRetryableError,
+  type Plugin,
+} from '../../../core/hooks/index.ts';
 import { contextManager } from '../../../plugins/opentelemetry-context.ts';
 import { defineJob, defineWorkflow, retryRun, runsOf } from '../../../plugins/workflow/index.ts';
 import type { Log } from '../../../runtime/kit/logger.ts';
@@ -217,7 +223,8 @@ telemetry("a run that your program starts is one trace, through a retry, and con
     async run(_, { key, step }) {
       const note = () => seen[key]?.push(trace.getActiveSpan()?.spanContext().traceId);
       await step('charge', note, { undo: note });
-      await step('ship', () => assert.is(note(), 5));
+      await step('ship', () => assert.is(note(), 3));
+      throw new NonRetryableError('returned');
     },
   });
   const runtime = await start({
@@ -234,16 +241,17 @@ telemetry("a run that your program starts is one trace, through a retry, and con
   try {
     await runtime.publish('orders', { type: 'placed', partitionkey: 'published' });
     for (const key of Object.keys(seen)) {
-      await context.with(trace.setSpan(ROOT_CONTEXT, caller), () => place(key));
+      const placed = context.with(trace.setSpan(ROOT_CONTEXT, caller), () => place(key));
+      await eventually(async () => (await runtime.stateOf<{ status: string }>('orders', key))?.status === 'held');
       await retryRun(runtime, 'orders', key);
-      await place(key);
+      await placed;
     }
   } finally {
     await runtime.close();
     context.disable();
   }
   const [published, requested] = [spans.getFinishedSpans()[0], caller].map((span) =>
-    Array(5).fill(span?.spanContext().traceId),
+    Array(4).fill(span?.spanContext().traceId),
   );
   assert.equal(seen, { published, requested });
 });
@@ -281,7 +289,11 @@ function bill(data: unknown): void {
 const retry = { attempts: 1 };
 for (const use of [
   defineJob({ name: 'invoice', retry, run: ({ data }) => bill(data) }),
-  defineWorkflow({ name: 'billing', retry, run: ({ data }, { step }) => step('bill', () => bill(data)) }),
+  defineWorkflow({
+    name: 'billing',
+    retry,
+    run: ({ data }, { step }) => step('bill', () => bill(data), { onExhausted: 'throw' }),
+  }),
 ]) {
   const { name } = use;
   telemetry(`${name}: nine runs are nine messages, and the two that fail have an error`, async () => {
