@@ -1,6 +1,6 @@
 /**
- * Up to data format 15, a definition's merge stored a copy of each event in `<name>.merged`, with two attributes of its own. Such copies
- * still come from a backlog, from dead letters and delayed events, and from an app that reads that topic.
+ * Up to release 0.1.4, a definition's merge could store a copy of each event in `<name>.merged`, with two attributes of its own. Such copies
+ * still come from a backlog, from dead letters and from delayed events.
  */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
@@ -13,26 +13,24 @@ const INPUT_ATTRIBUTE = 'streaminput';
 /** The time that it had there, if the definition has its own. */
 const TIME_ATTRIBUTE = 'streamtime';
 
-/** @param offset  by default, past all its events */
-export function placeInCopy(topic: string, offset = Number.MAX_SAFE_INTEGER): InputPosition {
-  return { topic, topicId: COPY_ID, offsets: [offset] };
+const PAST_ALL = Number.MAX_SAFE_INTEGER;
+
+/** @param offsets  by default, past all its events */
+export function placeInCopy(topic: string, offsets: readonly number[] = [PAST_ALL]): InputPosition {
+  return { topic, topicId: COPY_ID, offsets };
 }
 
-/** What the mark of a cancel or an erase covers. @param end  an old mark has only this one, in the copy */
+/** A place past all events holds for any number of partitions. */
+export function offsetInCopy({ offsets }: InputPosition, partition: number): number {
+  return offsets[0] === PAST_ALL ? PAST_ALL : (offsets[partition] ?? 0);
+}
+
+/** What the mark of a cancel or an erase covers. @param ends  an old mark has only these, in the copy */
 export function inputEndsOf(
   mark: { readonly topic: string; readonly inputs?: readonly InputPosition[] | undefined },
-  end = 0,
+  ends: readonly number[],
 ): readonly InputPosition[] {
-  return mark.inputs ?? [placeInCopy(mark.topic, end)];
-}
-
-/** Without the Kafka record that the event may carry. With that, a topic would store the record and not these attributes. */
-export function taggedCopy(event: CloudEvent, topic: string, time: string | undefined): CloudEvent {
-  const copy: Record<string, unknown> = {};
-  for (const name in event) copy[name] = event[name];
-  if (time !== undefined) Object.assign(copy, { time }, event.time !== undefined && { [TIME_ATTRIBUTE]: event.time });
-  copy[INPUT_ATTRIBUTE] = topic;
-  return copy as CloudEvent;
+  return mark.inputs ?? [placeInCopy(mark.topic, ends)];
 }
 
 /** Null unless the event is such a copy. */

@@ -97,7 +97,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   const loader = mainThreadLoader(directory, seams, { apps: options.apps });
   const checked = await checkPipelines({ config, loader, origin, directory, seams, wrapHandler });
   const admission = admitted(await catalog.check(config, 'start'), origin);
-  await catalog.upgrade?.(config, checked, origin);
+  await catalog.upgrade?.(config, checked, origin, loader.hooks);
   const pipelines = new Pipelines({ ...options, config }, seams, loader);
   try {
     await pipelines.open(checked, admission);
@@ -174,11 +174,13 @@ export class Pipelines {
    * @throws RangeError for an unknown topic
    */
   events(topic: string): Observable<CloudEvent> {
+    this.checkStored(topic);
     return observeFeed(this.#running.services.topics.named(topic).feed);
   }
 
   /** @internal Like `events`, for a subscriber in another process or thread. */
   eventsWithPositions(topic: string, onPosition: (position: string) => void): Observable<CloudEvent> {
+    this.checkStored(topic);
     return observeWithPositions(this.#running.services.topics.named(topic).feed, onPosition);
   }
 
@@ -383,10 +385,10 @@ export class Pipelines {
     await this.maintenance.start();
   }
 
-  /** @internal For a consumer group. A definition stores the topics of its old parts only on demand. */
-  async demand(name: string): Promise<void> {
-    const topic = this.#running.services.topics.get(name);
-    if (topic instanceof InputsTopic) await topic.inputs.copy.demand();
+  /** @internal @throws RangeError if the topic only stands for the inputs of a definition */
+  checkStored(topic: string): void {
+    const found = this.#running.services.topics.get(topic);
+    if (found instanceof InputsTopic) found.refuse();
   }
 
   /** @internal Whether the topic only stands for the inputs of a definition. */
@@ -412,7 +414,7 @@ export class Pipelines {
   /** Returns undefined unless a pipeline has this topic on an external broker. @internal */
   externalTopic(topic: string): ExternalTopic | undefined {
     const known = this.#running.services.topics.get(topic);
-    return (known instanceof InputsTopic ? known.inputs.copy.topic : known)?.propagator.external;
+    return known?.propagator.external;
   }
 
   /** @internal Adds partitions to a topic at an external broker. */

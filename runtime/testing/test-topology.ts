@@ -49,7 +49,6 @@ import { loadConfig } from '../app/config/load.ts';
 import { findingsOf } from '../app/services/health/findings.ts';
 import { jsonWarnings, storesJson } from '../app/services/taps/json-warnings.ts';
 import { definitionsAmong, readHandler, withHandlers } from '../app/start/define-app/app-config.ts';
-import { recordCopies } from '../compat/pipelines/recorded-copies.ts';
 import type { Seams } from '../events/shared/seams.ts';
 import { parentsOf } from '../events/shared/znodes.ts';
 import { consume } from '../events/topics/consume/consume.ts';
@@ -183,14 +182,13 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       seams,
       onPublished: (topic, events) => {
         warnOfJson(topic, events);
-        if (!pipelines?.isUnstored(topic)) record.take(topic, events, clock.elapsedMs() - startMs);
+        record.take(topic, events, clock.elapsedMs() - startMs);
       },
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
       aroundCall: (pipeline, signal, call) => calls.track(`pipeline ${pipeline}`, signal, call),
       apps: apps.all,
       beforeStart(opened) {
         topology = new TestTopology({ ...parts, apps, pipelines: opened, config: config.config });
-        return recordCopies(opened, (topic, event) => record.take(topic, [event], clock.elapsedMs() - startMs));
       },
     });
     apps.all.start();
@@ -434,7 +432,7 @@ export class TestTopology extends CoordinatedOperations {
     const topic = topicName(ref);
     const { pipelines, record } = this.#parts;
     if (!pipelines.hasTopic(topic)) throw new RangeError(`no pipeline uses topic ${topic}`);
-    if (pipelines.isUnstored(topic)) pipelines.services.topics.named(topic).feed.flush();
+    pipelines.checkStored(topic);
     // Publishers that use the definition have validated this data.
     return record.eventsOf(topic) as readonly SeenEvent<EventInitOf<Topic>['data']>[];
   }
@@ -473,7 +471,7 @@ export class TestTopology extends CoordinatedOperations {
 
   readonly #join = async (name: string, given: ConsumerOptions) => {
     const { eventLog, pipelines } = this.#parts;
-    await pipelines.demand(name);
+    pipelines.checkStored(name);
     const source = await eventLog.join(name, given, (pulled) => pipelines.decode(name, pulled));
     const life = pipelines.events(name).subscribe({ complete: source.end });
     void source.ended.then(() => life.unsubscribe());

@@ -196,7 +196,7 @@ t("a user's operator needs keyOfEntry, and a definition that merges keeps one pa
   );
   await eventually(async () => (await runtime.stateOf('merging', 'all')) === KEYS.length);
   await assert.rejects(grow(runtime, 4), /Give it a keyOfEntry/);
-  await assert.rejects(grow(runtime, 4, 'merging.merged'), /merges its inputs into one partition. Grow those instead/);
+  await assert.rejects(grow(runtime, 4, 'merging.merged'), /no topic.*merging.merged/);
   runtime = await onLog([pipelineOf('own', { use: runningTotal }), merging]);
   await grow(runtime, 4);
   await feed(

@@ -704,10 +704,7 @@ for (const name of ['sums', 'renamed'])
       if (name !== 'sums') flow = listing(sums(name), { name, formerly: 'sums' });
       await restart('log');
       assert.is(await countAt(10), 8);
-      assert.match(
-        await events('grow', 'sums.merged', '--partitions', '4'),
-        /^1 .*merges its inputs into one partition/,
-      );
+      assert.match(await events('grow', 'sums.merged', '--partitions', '4'), /^1 .*stores no events: use the inputs/);
       assert.not.match(await moveAll('kafka', '--partitions', '4'), /events grow sums\.merged/);
       await restart('kafka');
       assert.not((await cluster.topics()).some(({ topic }) => topic === 'sums.merged'));

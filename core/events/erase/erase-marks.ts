@@ -5,7 +5,7 @@
  *     erased/<id>/keys/<number>      salted hashes of the keys, or of their prefix. They are removed after the last end
  */
 
-import { inputEndsOf } from '../../compat/merged-copies.ts';
+import { COPY_ID, inputEndsOf } from '../../compat/merged-copies.ts';
 import type { Delivery } from '../contracts.ts';
 import type { KeySelection } from '../envelope/key-selection.ts';
 import { hasPassedEnds, type InputEnds, isBeforeEnds } from '../groups/input-ends.ts';
@@ -95,13 +95,15 @@ export class EraseMarks {
   }
 
   cover(delivery: Delivery): boolean {
-    const { key, partition } = delivery;
+    const { key, partition, origin } = delivery;
     if (key === null || this.#ends.size === 0) return false;
     let [hashed, hash] = ['', ''];
     for (const [name, { salt, prefixLength, hashes }] of this.#keys) {
       const text = salt + key.slice(0, prefixLength);
       if (text !== hashed) [hashed, hash] = [text, this.#hashOf(text)];
-      const mark = hashes.has(hash) ? this.#ends.get(endName(idIn(name), partition)) : undefined;
+      if (!hashes.has(hash)) continue;
+      const endIn = (one: number) => this.#ends.get(endName(idIn(name), one));
+      const mark = (origin?.topicId === COPY_ID ? endIn(origin.partition) : undefined) ?? endIn(partition);
       if (mark !== undefined && isBefore(mark, delivery)) return true;
     }
     return false;
@@ -130,13 +132,17 @@ function idIn(name: string): string {
   return name.split('/')[1] ?? '';
 }
 
+function endsOf(mark: ErasedEnd): InputEnds {
+  return inputEndsOf(mark, [...Array<number>(mark.partition).fill(0), mark.end]);
+}
+
 function isBefore(mark: ErasedEnd, delivery: Delivery): boolean {
-  if (delivery.origin !== undefined) return isBeforeEnds(inputEndsOf(mark, mark.end), delivery.origin) === true;
+  if (delivery.origin !== undefined) return isBeforeEnds(endsOf(mark), delivery.origin) === true;
   return isSameTopic(mark, delivery) && delivery.offset < mark.end;
 }
 
 export function hasPassed(mark: ErasedEnd, now: Progress): boolean {
-  if (now.settled !== undefined) return hasPassedEnds(inputEndsOf(mark, mark.end), now.settled);
+  if (now.settled !== undefined) return hasPassedEnds(endsOf(mark), now.settled);
   return now.unsettled >= (isSameTopic(mark, now) ? mark : now).end;
 }
 

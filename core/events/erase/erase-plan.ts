@@ -1,6 +1,5 @@
 /** What an erase is asked, which pipelines and topics that covers, and what it reports. */
 
-import { formerTopicsOf } from '../../compat/keep-names.ts';
 import { isRecord } from '../envelope/envelope.ts';
 import type { SelectedKeys } from '../envelope/key-selection.ts';
 import { handlerPipelineOf, inputsOf, isReader } from '../plan/config-shape.ts';
@@ -95,12 +94,7 @@ export function topicsToErase(
     topics.set(replyTopicOf(storedName), { type: 'events' });
   }
   const merged = pipelines.flatMap((one) => (inputsOf(one).length > 0 ? [one.topic, ...inputsOf(one)] : []));
-  for (const topic of [
-    ...pipelines.filter(isReader).map(({ topic }) => topic),
-    ...merged,
-    ...pipelines.flatMap(formerTopicsOf).map(({ topic }) => topic),
-    ...others,
-  ])
+  for (const topic of [...pipelines.filter(isReader).map(({ topic }) => topic), ...merged, ...others])
     topics.set(topic, { type: 'events' });
   for (const { storedName } of pipelines) topics.set(stateTopicOf(storedName), { type: 'state', entries: [] });
   return topics;

@@ -3,7 +3,7 @@
  * none yet, and a restart may give an unsettled one's number to another. So a mark has the ends of the inputs themselves.
  */
 
-import { COPY_ID } from '../../compat/merged-copies.ts';
+import { COPY_ID, offsetInCopy } from '../../compat/merged-copies.ts';
 import type { Origin } from '../contracts.ts';
 import type { InputPosition } from './merge-position.ts';
 
@@ -12,7 +12,7 @@ export type InputEnds = readonly InputPosition[];
 /** Whether the event was stored before the ends. Null if none of them is of its topic. */
 export function isBeforeEnds(ends: InputEnds, { topicId, partition, offset }: Origin): boolean | null {
   const own = ends.find((one) => one.topicId === topicId);
-  return own === undefined ? null : offset < (own.offsets[partition] ?? 0);
+  return own === undefined ? null : offset < offsetInCopy(own, partition);
 }
 
 /** Whether no event before the ends can come any more. @param settled  null before the definition reads in this process */

@@ -285,6 +285,15 @@ export function laterClock(own: unknown, other: unknown, outOfOrderMs: number): 
   });
 }
 
+/** @internal Of two stored clocks, the one with the lower watermark, so that no backlog becomes late. */
+export function earlierClock(own: unknown, other: unknown): unknown {
+  const [ours, theirs] = [own, other].map((stored) => {
+    const clock = decoded(stored);
+    return clock === null ? Infinity : (clock.heldMs ?? Math.max(clock.floorMs, clock.newestMs));
+  }) as [number, number];
+  return theirs < ours ? other : own;
+}
+
 function store(state: StateStore, seen: WatermarkState): void {
   state.put(CLOCK_ENTRY, encoded(seen));
 }

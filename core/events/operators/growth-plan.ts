@@ -13,7 +13,7 @@
  */
 
 import { partitionOfKey } from '../envelope/partitioner.ts';
-import { CLOCK_ENTRY } from './event-clock.ts';
+import { CLOCK_ENTRY, earlierClock } from './event-clock.ts';
 import { adoptEntry, type EntryMoves } from './moved-entries.ts';
 import { isShared, keysIn } from './shared-entries.ts';
 import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from './state-log.ts';
@@ -116,7 +116,10 @@ export function* movesOutOf(
     if (targets.length === 0) yield null;
     for (const target of targets) {
       const value = source.peek(name);
-      adopt({ name, value, hasKey, growth: growth.from, partition, outOfOrderMs }, tables[target] as StateTable);
+      const table = tables[target] as StateTable;
+      // A growth waits until all partitions have caught up. Those that an upgrade joins may each have a backlog.
+      if (name === CLOCK_ENTRY && growth.to < growth.from) table.put(name, earlierClock(table.get(name), value));
+      else adopt({ name, value, hasKey, growth: growth.from, partition, outOfOrderMs }, table);
       if (hasKey) {
         onLeaving?.(name, source);
         source.delete(name);

@@ -67,7 +67,7 @@ export function hasOffset(mark: CancelMark, delivery: Delivery): boolean {
 
 /** Null if their offsets cannot be compared. */
 function isBeforeMark(mark: CancelMark, { topic, topicId, partition, offset, origin }: Delivery): boolean | null {
-  if (origin !== undefined) return isBeforeEnds(inputEndsOf(mark, mark.ends[0]), origin);
+  if (origin !== undefined) return isBeforeEnds(inputEndsOf(mark, mark.ends), origin);
   const isSameTopic = topic === mark.topic && topicId?.endsWith(mark.topicId ?? '') !== false;
   return offset >= 0 && isSameTopic && mark.inputs === undefined ? offset < (mark.ends[partition] ?? 0) : null;
 }

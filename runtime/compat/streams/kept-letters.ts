@@ -128,9 +128,8 @@ export async function deleteOldKeep({ config, services, topics, znodes, entries 
   const place = { topic: name, propagator: config.propagator.use, letters: null };
   const entry = { storedName: name, name, formerNames: [], topic: name, place: null, earlier: [] };
   const kept = new Set(ownTopicsOf(entry).filter((topic) => services.topics.get(topic) !== undefined));
-  const groups = { [name]: name, [deadLetterTopicOf(name)]: `${name}.redrive` };
-  for (const [topic, group] of Object.entries(groups))
-    if (await topics.hasOtherGroup({ ...place, topic }, group)) kept.add(topic);
+  const letters = deadLetterTopicOf(name);
+  if (await topics.hasOtherGroup({ ...place, topic: letters }, `${name}.redrive`)) kept.add(letters);
   await deleteLeftovers(topics, entry, { place, kept });
   const deleted = ownTopicsOf(entry).filter((topic) => !kept.has(topic));
   await changeMoves(znodes, (all) => new Map([...all].filter(([topic]) => !deleted.includes(topic))));

@@ -172,7 +172,7 @@ export class Cancels {
     const isPassed = (mark: CancelMark): boolean =>
       offsets.every(([partition, now]) => {
         const { ends, topic, topicId = '' } = mark;
-        if (subscription.inputs !== undefined) return hasPassedEnds(inputEndsOf(mark, ends[0]), settled);
+        if (subscription.inputs !== undefined) return hasPassedEnds(inputEndsOf(mark, ends), settled);
         const hasMoved = topic !== intake.topic.name || now.topicId?.endsWith(topicId) === false;
         return now.unsettled >= (hasMoved ? now.end : (ends[partition] ?? 0));
       });

@@ -4,6 +4,7 @@ import type { Delivery } from '../../../core/events/contracts.ts';
 import type { RunExpiry } from '../../../core/events/entries/run-kind.ts';
 import type { NameProblem } from '../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../core/events/plan/pools.ts';
+import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import type { StoredCopy } from '../../compat/pipelines/merged-topic.ts';
 import type { CheckedConfig } from '../base/config/check-pipelines.ts';
@@ -17,7 +18,7 @@ export interface CatalogAccess {
   /** Compares the configuration with what is stored. Changes nothing. */
   check(config: Config, occasion: 'start' | 'reload'): Promise<Admission>;
   /** @internal Takes the data of these pipelines to today's format. @throws ConfigError, before it changes anything */
-  upgrade?(config: Config, checked: CheckedConfig, origin: string): Promise<void>;
+  upgrade?(config: Config, checked: CheckedConfig, origin: string, hooks: HookTable): Promise<void>;
   /** Where events for this topic go. That is another topic if this one was renamed with its pipeline. */
   currentTopic(topic: string): string;
   /** The topics on Kafka that pipelines have which the configuration lacks. */

@@ -1,13 +1,12 @@
 /** Connects a pipeline's operators, or the steps of its definition, to their inputs, threads and feeders, and to a topic's growth. */
 
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { mixerOf } from '../../../core/events/plan/upstream.ts';
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../core/hooks/steps.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
-import { type CopyServices, withTags } from '../../compat/pipelines/merged-topic.ts';
+import type { CopyServices } from '../../compat/pipelines/merged-topic.ts';
 import type { NoticeBoard } from '../../events/shared/notice-board.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { type CheckedPipeline, stepThreadsOf } from '../base/config/check-pipelines.ts';
@@ -22,6 +21,7 @@ import type { Feeders } from '../streams/feeders/feeders.ts';
 import { PipelineHold } from '../streams/feeders/hold.ts';
 import { withOutputRules } from '../streams/feeders/merge-outputs.ts';
 import type { Merges } from '../streams/feeders/merges.ts';
+import { PlacementZnode } from '../streams/growth/placement.ts';
 import { feedSteps } from '../streams/inputs/feed-steps.ts';
 import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { DiscardsByPipeline } from '../streams/operators/discards.ts';
@@ -87,8 +87,7 @@ export function runMerge(
   const eventsMax = services.hooks.generated.isUsed()
     ? batchSize
     : (topic.propagator.bounds?.commitMax ?? topic.batchMax);
-  const copied = isMergedDefinition(config) ? withTags(request) : request;
-  return services.merges().run(config, withOutputRules(copied, facts), { seams, topic, eventsMax });
+  return services.merges().run(config, withOutputRules(request, facts), { seams, topic, eventsMax });
 }
 
 /** A plain record has no other time than its timestamp. */
@@ -167,8 +166,10 @@ export async function growthOf(
 ): Promise<SinkStage['growth']> {
   const { subscription, store, topic } = sink.intake;
   const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
-  if (!hasChangeLog || !subscription.hasAssignments || !topic.isStored || topic.propagator.bounds === undefined)
-    return null;
+  if (!hasChangeLog || !subscription.hasAssignments || topic.propagator.bounds === undefined) return null;
+  // The inputs of a merge never grow, but an upgrade may have left it state in several partitions to join.
+  const placement = new PlacementZnode(config.storedName, services.znodes, services.seams, sink.closing);
+  if (!topic.isStored && (await placement.read()).growth === undefined) return null;
   const { StateGrowth } = await import('../streams/growth/state-growth.ts');
   const part = `growth${services.sharing === null ? '' : `@${services.sharing.process}`}`;
   const writer = writerOf(config.storedName, services, { part, subscription });

@@ -9,7 +9,6 @@ import { deadLetterTopicOf, replyTopicOf, stateTopicOf } from '../../../core/eve
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { SplitRequest } from '../../../core/hooks/split-change-log.ts';
 import type { EventLogAccess, HealthReport, StepContext } from '../../../core/hooks/steps.ts';
-import { keepsCopy } from '../../compat/pipelines/merged-topic.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
@@ -37,14 +36,16 @@ export async function openTopics(
     const failures: unknown[] = [];
     const open = async (topic: CheckedTopic): Promise<Topic> => {
       const survey = surveyOf(topic, checked, problems);
-      const definition = await definitionFor(topic, checked, services);
-      if (definition === null) return await openTopic(topic, services, survey);
+      const definition = checked.pipelines.find(
+        ({ config }) => config.topic === topic.name && isMergedDefinition(config),
+      );
+      if (definition === undefined) return await openTopic(topic, services, survey);
       const state = { ...needed(definition, stateTopicOf(definition.config.storedName), 'state'), input: undefined };
       if (services.topics.get(state.name) === undefined) {
         services.topics.add(await openTopic({ ...state, isChangeLog: hasOperatorState(definition) }, services, survey));
         opened.push(state.name);
       }
-      return new InputsTopic(definition.config, services, () => openTopic(topic, services));
+      return new InputsTopic(definition.config, services);
     };
     for (let at = 0; at < missing.length; at += OPENED_AT_ONCE) {
       for (const outcome of await Promise.allSettled(missing.slice(at, at + OPENED_AT_ONCE).map(open))) {
@@ -69,13 +70,6 @@ export async function openTopics(
   const changeLogs = stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state'));
   await openAll(changeLogs.map((one) => ({ ...one, isChangeLog: true })));
   return opened;
-}
-
-/** Null unless the topic only stands for the inputs of a definition. */
-async function definitionFor({ name }: CheckedTopic, { pipelines }: CheckedConfig, services: PipelineServices) {
-  const found = pipelines.find(({ config }) => config.topic === name && isMergedDefinition(config));
-  const all = pipelines.map(({ config }) => config);
-  return found === undefined || (await keepsCopy(found.config, all, services)) ? null : found;
 }
 
 /**

@@ -1,7 +1,6 @@
 /** A backfill beside the other features, above all those that hide events from it. */
 
 import { firstInputsPath } from '../../../core/events/backfill/first-inputs.ts';
-import type { Plugin } from '../../../core/hooks/index.ts';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -59,17 +58,6 @@ async function startBroker(): Promise<string> {
   });
   return `127.0.0.1:${kafkaPort}`;
 }
-
-t('it is refused while the definition stores a copy of its inputs, and works once nothing needs that', async () => {
-  const observer: Plugin = { name: 'observer', apply: ({ hooks }) => void hooks.generated.tap((events) => events) };
-  await feed(await site.deploy(merging(1), { plugins: [observer] }), at(1, 'a', 1), at(2, 'b', 2));
-  let app = await site.deploy(merging(10), { plugins: [observer] });
-  await assert.rejects(app.backfill('p'), /cannot be backfilled: it reads a copy of its inputs/);
-  assert.equal(await valuesOf(app, 'p'), { all: 3 });
-  app = await site.deploy(merging(10));
-  await app.backfill('p');
-  assert.equal(await valuesOf(app, 'p'), { all: 30 });
-});
 
 for (const [name, build] of Object.entries({ separate: totals, merged: merging })) {
   t(`with ${name} partitions, it skips an event that was redriven for another pipeline`, async () => {

@@ -2,6 +2,7 @@
 
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { firstValueFrom } from 'rxjs';
 import { defineHandler, definePlugin } from '../../../core/hooks/index.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import { type App, type AppConfiguration, defineApp } from '../../../runtime/app/index.ts';
@@ -104,7 +105,7 @@ t('it stores no copy, and a dead letter names its input, and is redriven from th
   running = await deploy();
   await running.redrive('totals');
   await eventually(async () => (await totalOf(running)) === 36);
-  await assert.rejects(running.publish('totals.merged', values(1)), /publish to the inputs of pipeline totals/);
+  await assert.rejects(running.publish('totals.merged', values(1)), /use the inputs of pipeline totals/);
 });
 
 t('an event that is delayed behind a stopped one counts once after a restart', async () => {
@@ -249,40 +250,13 @@ for (const name of ['totals', undefined]) {
   });
 }
 
-t('a consumer group of the old topic gets each event once, also those of a start without it', async () => {
-  const read: unknown[] = [];
-  const note = ({ data }: { readonly data?: unknown }) => void read.push(data);
-  const consume = (running: App) => running.consume('totals.merged', { group: 'audit' }, note).subscribe();
-  let running = await deploy();
-  consume(running);
-  // The copy begins when the consumer has joined.
-  await eventually(() => running.publish('more', values(0)).then(() => read.length > 0));
-  await running.publish('more', values(1, 2));
-  await eventually(() => read.includes(2));
-
-  running = await deploy();
-  await running.publish('more', values(3));
-  assert.is(await totalOf(running), 6);
-  consume(running);
-  await eventually(() => read.includes(3));
-  assert.equal(read.filter(Boolean), [1, 2, 3]);
-});
-
-t('a pipeline that reads the copy keeps it, and cannot be added once there is none', async () => {
-  const read: unknown[] = [];
-  const handle = ({ data }: { readonly data?: unknown }) => void read.push(data);
-  const audit = defineHandler({ name: 'audit', topic: 'totals.merged', create: () => ({ handle }) });
-  const running = await deploy({}, [audit]);
-  await running.publish('more', values(1, 2));
-  assert.is(await totalOf(running), 3);
-  await running.catchUp('audit');
-  assert.equal(read.toSorted(), [1, 2]);
-
-  await app?.stop();
-  cwd = join(cwd, 'new');
-  mkdirSync(cwd);
-  await totalOf(await deploy());
-  await assert.rejects(deploy({}, [audit]), /pipeline totals stores nothing in this one/);
+t('nothing can read the topic that stands for the inputs', async () => {
+  const running = await deploy();
+  const refusal = /topic totals.merged stores no events: use the inputs of pipeline totals/;
+  await assert.rejects(firstValueFrom(running.consume('totals.merged', { group: 'audit' }, () => {})), refusal);
+  await assert.rejects(firstValueFrom(running.events('totals.merged')), refusal);
+  const audit = defineHandler({ name: 'audit', topic: 'totals.merged', create: () => ({ handle() {} }) });
+  await assert.rejects(deploy({}, [audit]), /Read the inputs of totals/);
 });
 
 t.run();

@@ -7,14 +7,6 @@ import { isLogClosed } from '../../../../core/events/move/topic-moves.ts';
 import { fieldsOf } from '../../../../core/events/registry/registry-input.ts';
 import { derived, type Field, flag, list, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
 import { parseTime } from '../../../../core/kit/written-time.ts';
-import {
-  checkHasPast,
-  checkMergesHere,
-  formerGroupOf,
-  growsNothing,
-  seekFormerGroup,
-  storesNothing,
-} from '../../../compat/app/former-topics.ts';
 import type { EventLog, GroupSummary, TopicLog, TopicSummary } from '../../../events/topics.ts';
 import {
   countTopic,
@@ -39,6 +31,7 @@ import { count, events, partition, place } from '../../calls/operations/param-fi
 import { combineLags } from '../../services/health/combined-flows.ts';
 import { findEvent } from '../../services/observers/external-reads.ts';
 import { watchLive } from './live-events.ts';
+import { mergeAsGroup, seekMerge } from './merge-seek.ts';
 
 const SEARCH_LIMIT_MAX = 1000;
 /** What one list of the topics reads to count their events, and how long it waits for that. */
@@ -113,7 +106,7 @@ export const EVENT_REQUESTS = {
       limit: number({ min: 1, max: SEARCH_LIMIT_MAX, whole: true, otherwise: 50 }),
     },
     async (params, { host, signal }) => {
-      checkHasPast(host.pipelines, params.topic);
+      host.pipelines.checkStored(params.topic);
       const topic = await loggedTopic(host, params.topic);
       if (topic === null)
         throw new RangeError(`topic ${params.topic} is not in the event log, which keeps past events`);
@@ -148,7 +141,7 @@ export const EVENT_REQUESTS = {
   'events.grow': answered('change', { topic: text(), partitions: count() }, async ({ topic, partitions }, { host }) => {
     const { pipelines, places } = host;
     const others = async (pipeline: string) => (await host.allProcesses?.gather('readOffsets', pipeline)) ?? [];
-    if (await growsNothing(pipelines, topic)) return { topic, partitions };
+    pipelines.checkStored(topic);
     if (pipelines.externalTopic(topic) !== undefined)
       return await places.growExternal(pipelines, { topic, partitions, others });
     const move = (await places.read()).get(topic);
@@ -169,9 +162,8 @@ export const EVENT_REQUESTS = {
       // After a rename, the pipeline's name would create a group that nothing reads.
       const pipeline = host.pipelines.config.pipelines.find((one) => one.name === params.group && one.topic === topic);
       const group = pipeline?.storedName ?? params.group;
-      if (!host.hasEventLog) checkMergesHere(host.pipelines, topic);
-      const former = await seekFormerGroup(host.pipelines, { topic, group, to });
-      if (former !== null) return former;
+      const ofMerge = await seekMerge(host.pipelines, { topic, group, to });
+      if (ofMerge !== null) return ofMerge;
       const log = await host.eventLog();
       if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
       let isBack = false;
@@ -241,7 +233,7 @@ async function moveContext(host: Runtime, asked: AbortSignal) {
 }
 
 async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { readonly topic: string }) {
-  if (options.follow !== true) checkHasPast(host.pipelines, topic);
+  host.pipelines.checkStored(topic);
   const opened = await loggedTopic(host, topic);
   if (opened === null) {
     const isPast = options.follow !== true || !host.pipelines.hasTopic(topic);
@@ -344,13 +336,12 @@ async function countsOf(host: Runtime, names: readonly string[]): Promise<Readon
 async function groupsOf(host: Runtime, topic: string): Promise<readonly GroupSummary[]> {
   const log = await host.eventLog();
   log.checkNotMoved(topic);
-  const former = await formerGroupOf(host.pipelines, topic);
-  if (former !== null && storesNothing(host.pipelines, topic)) return [former];
+  const merge = await mergeAsGroup(host.pipelines, topic);
+  if (merge !== null) return [merge];
   if ((await loggedTopic(host, topic)) === null && host.pipelines.hasTopic(topic)) {
     throw new RangeError(`topic ${topic} is not in the event log: its propagator keeps no consumer groups`);
   }
-  const groups = await log.groups(topic);
-  return former === null ? groups : [former, ...groups.filter(({ group }) => group !== former.group)];
+  return await log.groups(topic);
 }
 
 interface Seek {

@@ -1,7 +1,6 @@
 /** The requests of `threadkeeper events losses`. Both read the whole topic. */
 
 import { number, text } from '../../../../core/kit/fields.ts';
-import { storesNothing } from '../../../compat/app/former-topics.ts';
 import { acceptLosses, findLosses } from '../../../events/topics.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
@@ -10,11 +9,11 @@ const params = { topic: text(), limit: number({ min: 0, max: 10_000, whole: true
 
 export const LOSS_REQUESTS = {
   'events.losses': answered('read', params, async ({ topic, limit }, { host, signal }) => {
-    if (storesNothing(host.pipelines, topic)) return { topic, losses: [], keys: null };
+    host.pipelines.checkStored(topic);
     return await findLosses(await (await host.eventLog()).openTopic(topic), { namesMax: limit, signal });
   }),
   'events.acceptLosses': answered('change', params, async ({ topic, limit }, { host, signal }) => {
-    if (storesNothing(host.pipelines, topic)) return { topic, losses: [], keys: null };
+    host.pipelines.checkStored(topic);
     const log = await host.eventLog();
     const opened = await log.openTopic(topic);
     const report = await findLosses(opened, { namesMax: limit, signal });

@@ -2,7 +2,6 @@
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { hasCode, unknownTopic } from '../../../../core/kit/errors.ts';
-import { growsNothing } from '../../../compat/app/former-topics.ts';
 import type { DiskStatus } from '../../../ensemble/monitoring.ts';
 import { clientZnodes } from '../../../events/shared/client-znodes.ts';
 import type { EventLog } from '../../../events/topics.ts';
@@ -110,7 +109,6 @@ export class EventLogPart implements Part {
     });
     eventLog.withMovers = (topic, partitions, grow) =>
       this.#context.pipelines()?.maintenance.withStateMoves({ topic, partitions }, grow) ?? grow(null);
-    eventLog.growsNothing = (topic) => growsNothing(this.#context.pipelines(), topic);
     await eventLog.followMoves(moves);
     eventLog.upkeep.start(
       (topic) => role.readersOf(topic),

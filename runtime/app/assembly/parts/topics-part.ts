@@ -111,7 +111,7 @@ export class TopicsPart implements Part {
 
   async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {
     this.#checkGroup(topic, options.group);
-    await this.#context.pipelines()?.demand(topic);
+    this.#context.pipelines()?.checkStored(topic);
     const member = await this.#joinAsMember(topic, options).catch((error: unknown) => {
       this.#requireGroups(topic);
       throw error;

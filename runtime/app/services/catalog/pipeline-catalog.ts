@@ -33,6 +33,7 @@ import {
   type ForgottenReplier,
   withForgotten,
 } from '../../../../core/events/task-requests/forgotten.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
@@ -289,13 +290,13 @@ export class PipelineCatalog implements CatalogAccess {
     return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), added, record };
   }
 
-  async upgrade(config: Config, checked: CheckedConfig, origin: string): Promise<void> {
+  async upgrade(config: Config, checked: CheckedConfig, origin: string, hooks: HookTable): Promise<void> {
     if (await this.#isExempt(config)) return;
     const { seams, signal, others } = this.#options;
     const topics = () => this.#topics(config, signal);
     const wait = (ms: number) => seams.clock.wait(ms, signal);
     const host = { znodes: this.#znodes, topics, log: seams.log, ownId: others?.ownId, wait };
-    await upgradeData({ ...host, config, checked, origin });
+    await upgradeData({ ...host, config, checked, hooks, origin });
   }
 
   async #followRenames(entries: readonly CatalogEntry[]): Promise<void> {

@@ -123,23 +123,17 @@ export class StoredTopics {
     });
   }
 
-  async hasOtherGroup({ topic, propagator }: TopicPlace, own: string): Promise<boolean> {
-    if (propagator === 'kafka') return await this.hasGroupOnKafka(topic, own);
-    const paths = (await this.znodes.children(GROUPS_PATH)).map((group) => `${GROUPS_PATH}/${group}/${topic}`);
-    const others = await this.znodes.readMany(paths.filter((path) => path !== groupPath(own, topic)));
-    return others.some((found) => found !== null);
+  async hasOtherGroup(place: TopicPlace, own: string): Promise<boolean> {
+    return (await this.groupsOf(place)).some((group) => group !== own);
   }
 
-  /** Whether a group that the user may see has offsets in this topic. */
-  async hasGroupOnKafka(topic: string, except?: string): Promise<boolean> {
-    const topics = await this.#askKafka(topic, async (admin, name) => {
-      const prefix = name.slice(0, -topic.length);
-      const all = [...(await admin.listGroups()).keys()];
-      const groups = except === undefined ? all : all.filter((group) => group !== prefix + except);
-      const found = groups.length === 0 ? [] : await admin.listConsumerGroupOffsets({ groups });
-      return found.flatMap((group) => group.topics).filter((one) => one.name === name);
-    });
-    return (topics ?? []).some(({ partitions }) => partitions.some(({ committedOffset }) => committedOffset >= 0n));
+  /** The groups that have offsets in this topic. On Kafka, those that the user may see, and ours without their prefix. */
+  async groupsOf({ topic, propagator }: TopicPlace): Promise<readonly string[]> {
+    if (propagator === 'kafka')
+      return (await this.#askKafka(topic, (admin, name) => groupsOn(admin, name, topic))) ?? [];
+    const groups = await this.znodes.children(GROUPS_PATH);
+    const found = await this.znodes.readMany(groups.map((group) => groupPath(group, topic)));
+    return groups.filter((_, at) => found[at] != null);
   }
 
   /** @param ask  gets the topic's name in Kafka */
@@ -243,6 +237,18 @@ export class StoredTopics {
       await admin.close();
     }
   }
+}
+
+/** @param name  the topic's, with its prefix */
+async function groupsOn(admin: Admin, name: string, topic: string): Promise<readonly string[]> {
+  const prefix = name.slice(0, -topic.length);
+  const groups = [...(await admin.listGroups()).keys()];
+  const found = groups.length === 0 ? [] : await admin.listConsumerGroupOffsets({ groups });
+  return found.flatMap(({ groupId, topics }) => {
+    const { partitions = [] } = topics.find((one) => one.name === name) ?? {};
+    if (partitions.every(({ committedOffset }) => committedOffset < 0n)) return [];
+    return groupId.startsWith(prefix) ? groupId.slice(prefix.length) : groupId;
+  });
 }
 
 /** @returns pairs of a partition and its offset */

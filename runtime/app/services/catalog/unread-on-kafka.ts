@@ -87,6 +87,6 @@ export class UnreadOnKafka {
     let count = 0;
     for (const [at, end] of now.ends.entries())
       count += Math.max(0, end - Math.max(now.starts[at] ?? 0, before[at] ?? 0));
-    return count > 0 && !(await topics.hasGroupOnKafka(topic)) ? count : 0;
+    return count > 0 && (await topics.groupsOf({ topic, propagator: 'kafka' })).length === 0 ? count : 0;
   }
 }

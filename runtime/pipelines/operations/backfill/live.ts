@@ -66,11 +66,6 @@ export class LiveDefinition {
     if (sink.intake.store.kind !== 'durable')
       throw this.refusal('its events are not stored. Use the propagator log or kafka');
     this.recipe = recipeOf();
-    // Its position is one in the copy, and says nothing of the inputs.
-    if (this.recipe.isMerged && !(sink.intake.topic instanceof InputsTopic))
-      throw this.refusal(
-        `it reads a copy of its inputs, in topic ${this.config.topic}. Its start has logged what needs that. Remove that and restart, or run: threadkeeper events reprocess ${this.name}`,
-      );
     this.sink = sink;
     this.runner = runner;
   }

@@ -19,7 +19,7 @@ const CHANGES_PER_STEP = 4;
  */
 export async function moveState(parts: GrowthParts, growth: Growth, assignment: number): Promise<number> {
   const { states, services, sink } = parts;
-  const partitions = Array.from({ length: growth.to }, (_, partition) => partition);
+  const partitions = Array.from({ length: Math.max(growth.from, growth.to) }, (_, partition) => partition);
   // An earlier owner may have moved a part.
   states.reload('on this thread');
   const loaded = await states.all(partitions);

@@ -19,7 +19,6 @@ import {
   readStateEvent,
 } from '../../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { movesHome } from '../../../../core/events/state/stray-records.ts';
 import { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
@@ -30,8 +29,6 @@ import type { GrowthParts } from './parts.ts';
 /** How many of the newest events show whether a user's operator changes keys. */
 const TRIED_MAX = 200;
 const KEY_EARLIER = `Set that key before the events reach the topic. ${UNTIL_CLOSED}`;
-export const MERGES =
-  'merges its inputs into one partition. Grow those instead. To spread its work, end one definition with keyBy and to, and begin another there. A scan in that one gets a backlog out of order';
 
 export function placedOperatorsOf(parts: GrowthParts): readonly PlacedOperator[] {
   const names = loggedNames(parts.links);
@@ -42,7 +39,6 @@ export function placedOperatorsOf(parts: GrowthParts): readonly PlacedOperator[]
 
 /** By what the operators declare. */
 function obstacleAt({ config, links }: GrowthParts, at: number): string | null {
-  if (isMergedDefinition(config)) return `its definition ${MERGES}`;
   if (links[at]?.operator.keyOfEntry === undefined)
     return 'does not say which key an entry belongs to. Give it a keyOfEntry, deploy that, and repeat the growth';
   const flows = config.operators.slice(0, at + 1).map((step) => flowOf(step));
@@ -61,10 +57,6 @@ export async function refusalOf(
   growth: Growth,
   leftBehindBy: readonly number[],
 ): Promise<string | null> {
-  const { config } = parts;
-  // The new key is not that of the merged events, so its values would no longer meet. It need not have any state yet.
-  if (isMergedDefinition(config) && config.operators.some((step) => flowOf(step).rekeys))
-    return `its definition ${MERGES}`;
   const operators = growth.from === 1 ? await withTrial(parts) : placedOperatorsOf(parts);
   const obstacles = new Obstacles(operators, growth, leftBehindBy);
   await readChanges(parts, obstacles);

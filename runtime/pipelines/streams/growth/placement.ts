@@ -35,6 +35,10 @@ export interface Placement {
   readonly split?: { readonly text: string; readonly atMs: number };
 }
 
+export function placementPath(storedName: string): string {
+  return `/threadkeeper/pipelines/${storedName}/placement`;
+}
+
 export class PlacementZnode {
   readonly path: string;
   /** Has a field for each partition, with the id of the last growth for which its owner has stopped. */
@@ -42,7 +46,7 @@ export class PlacementZnode {
   readonly #place: { readonly znodes: Znodes; readonly time: Seams; readonly signal: AbortSignal };
 
   constructor(storedName: string, znodes: Znodes, time: Seams, signal: AbortSignal) {
-    this.path = `/threadkeeper/pipelines/${storedName}/placement`;
+    this.path = placementPath(storedName);
     this.stopsPath = `${this.path}/stops`;
     this.#place = { znodes, time, signal };
   }

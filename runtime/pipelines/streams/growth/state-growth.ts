@@ -205,6 +205,8 @@ export class StateGrowth implements GrowthHold {
       growth: undefined,
       moved: { id, from, to, atMs: clock.now(), during: this.parts.round, ...(round !== undefined && { round }) },
     }));
-    log.info(`the state of its operators is in ${to} partitions now (entries moved: ${count})`);
+    log.info(
+      `the state of its operators is in ${to === 1 ? 'one partition' : `${to} partitions`} now (entries moved: ${count})`,
+    );
   }
 }

@@ -6,7 +6,7 @@ import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
-import { type CopyServices, drainCopy, showCopies, withCopy } from '../../../compat/pipelines/merged-topic.ts';
+import { type CopyServices, drainCopy, withCopy } from '../../../compat/pipelines/merged-topic.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { GeneratorLease } from '../../base/config/sharing.ts';
@@ -145,6 +145,5 @@ async function handOver(reading: Reading, { config, request, topic, round }: Fee
     const plain = events.map(({ stored }) => stored.event);
     feeders().host.byName.get(config.name)?.stages.source?.source.onHandedOver(plain);
     for (const listener of topic.listeners) listener(plain);
-    showCopies(topic, events);
   }
 }

@@ -18,7 +18,6 @@ import type { StoredInput } from '../../../../core/events/time/merge-order.ts';
 import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
-import type { DemandedCopy } from '../../../compat/pipelines/demanded-copy.ts';
 import type {
   HeldOffsets,
   NotingSubscription,
@@ -160,7 +159,6 @@ export interface ReaderOptions {
   readonly place: PositionPlace;
   /** Whether another process may run the definition instead. */
   readonly isShared: boolean;
-  readonly copy: DemandedCopy;
   readonly ends: OrderedInputs['ends'];
   readonly onMoved: () => void;
   readonly onClosed: () => Promise<void>;
@@ -197,10 +195,7 @@ export class InputReader implements NotingSubscription {
     const settled = () => this.reading?.ledger.positionWith([]).merged ?? null;
     this.inputs = { ends: options.ends, settled, heldBecause: null };
     this.positions = {
-      get stateTopic() {
-        // With a copy, no commit is a batch.
-        return options.copy.isDemanded ? '' : options.place.state.name;
-      },
+      stateTopic: options.place.state.name,
       hold: (deliveries) => this.progress(deliveries),
       save: () => this.settle([]),
     };
@@ -211,7 +206,6 @@ export class InputReader implements NotingSubscription {
     const { place, onMoved } = this.#options;
     const signal = sharedSignal(stopping, this.#closing.signal);
     this.reading?.end();
-    await this.#options.copy.load();
     const tryToClaim = () => claimPosition(place, { change: begin, fences: lease ? [fenceOf(lease)] : [], signal });
     let claim = await tryToClaim();
     for (let conflicts = 1; claim === null; conflicts += 1) {
@@ -268,8 +262,6 @@ export class InputReader implements NotingSubscription {
   /** A reading that has ended settles nothing, as its events come again. */
   async settle(deliveries: readonly Delivery[]): Promise<void> {
     const { reading } = this;
-    const { copy } = this.#options;
-    if (copy.isDemanded) await copy.publish(deliveries.filter((one) => reading?.isOut(one)));
     reading?.settle(deliveries);
     await reading?.stored.save().catch((error: unknown) => {
       if (!reading.signal.aborted) throw error;
@@ -278,7 +270,7 @@ export class InputReader implements NotingSubscription {
 
   async progress(deliveries: readonly Delivery[]): Promise<HeldOffsets> {
     if (this.reading === null) throw new FencedError('it no longer reads its inputs');
-    return await this.#options.copy.joining(await this.reading.hold(deliveries), deliveries);
+    return await this.reading.hold(deliveries);
   }
 
   assignments(): ReadonlyMap<number, number> {

@@ -15,7 +15,6 @@ import type { Propagator } from '../../../../core/hooks/steps.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import type { GroupMove } from '../../../../core/hooks/topic-rewind.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { DemandedCopy } from '../../../compat/pipelines/demanded-copy.ts';
 import { skippingCopy } from '../../../compat/pipelines/merged-topic.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
@@ -42,13 +41,18 @@ interface InputServices {
 export class InputsTopic extends Topic {
   override readonly isStored = false;
   readonly inputs: Inputs;
+  /** For all that would write or read its events. @throws RangeError */
+  readonly refuse: () => never;
 
   /** Its pipeline's state topic has to be open. */
-  constructor(config: PipelineConfig, services: InputServices, openCopy: () => Promise<Topic>) {
-    const { znodes, seams, closing: signal } = services;
-    const copy = new DemandedCopy({ storedName: config.storedName, open: openCopy, znodes, seams, signal });
-    const inputs = new Inputs(config, services, copy);
-    super(config.topic, propagatorOf(inputs, config));
+  constructor(config: PipelineConfig, services: InputServices) {
+    const inputs = new Inputs(config, services);
+    const refuse = (): never => {
+      const instead = `use the inputs of pipeline ${config.name}, or a topic that it writes with to()`;
+      throw new RangeError(`topic ${config.topic} stores no events: ${instead}`);
+    };
+    super(config.topic, propagatorOf(inputs, config, refuse));
+    this.refuse = refuse;
     this.inputs = inputs;
   }
 
@@ -62,7 +66,6 @@ export class InputsTopic extends Topic {
 }
 
 class Inputs {
-  readonly copy: DemandedCopy;
   readonly place: PositionPlace;
   /** Null until the pipeline has joined. A reprocess replaces it. */
   reader: InputReader | null = null;
@@ -74,8 +77,7 @@ class Inputs {
   readonly #topic: string;
   readonly #services: InputServices;
 
-  constructor({ topic, storedName }: PipelineConfig, services: InputServices, copy: DemandedCopy) {
-    this.copy = copy;
+  constructor({ topic, storedName }: PipelineConfig, services: InputServices) {
     const { topics, znodes, seams } = services;
     const state = topics.named(stateTopicOf(storedName));
     this.place = { path: checkpointPath(storedName), state, znodes, seams, batches: new SerialQueue() };
@@ -130,7 +132,6 @@ class Inputs {
 
   subscribe(): InputReader {
     const reader: InputReader = new InputReader({
-      copy: this.copy,
       place: this.place,
       isShared: this.#services.sharing !== null,
       ends: (of) => this.#endsOf(of),
@@ -199,11 +200,8 @@ class Inputs {
   }
 }
 
-function propagatorOf(inputs: Inputs, { name, storedName, topic }: PipelineConfig): Propagator {
+function propagatorOf(inputs: Inputs, { storedName }: PipelineConfig, refuse: () => never): Propagator {
   const { propagator: state } = inputs.place.state;
-  const refuse = (): never => {
-    throw new RangeError(`topic ${topic} stores no events: publish to the inputs of pipeline ${name}, or read those`);
-  };
   const ends = async () => [await inputs.end()];
   return {
     guarantee: 'at-least-once',
@@ -226,6 +224,6 @@ function propagatorOf(inputs: Inputs, { name, storedName, topic }: PipelineConfi
     partitionCount: () => 1,
     writtenEnds: async () => new Map([[0, await inputs.end()]]),
     subscribe: (group) => (group === storedName ? inputs.subscribe() : refuse()),
-    close: async () => void (await Promise.all([inputs.reader?.close(), inputs.copy.topic?.close()])),
+    close: async () => await inputs.reader?.close(),
   };
 }

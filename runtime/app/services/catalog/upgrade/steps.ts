@@ -1,17 +1,20 @@
 /** What a start checks and converts in the data of an earlier release. upgrade.ts runs these steps. */
 
 import type { CatalogEntry, NameProblem } from '../../../../../core/events/plan/catalog.ts';
+import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import type { EventZnodes } from '../../../../events/shared/event-znodes.ts';
 import type { CheckedConfig, CheckedPipeline } from '../../../../pipelines/base/config/check-pipelines.ts';
 import type { Config } from '../../../../pipelines/base/config/pipeline-config.ts';
 import type { StoredTopics } from '../stored-topics.ts';
+import { FORMER_TOPICS_STEP } from './former-topics.ts';
 import { checkWorkflowVersions } from './workflow-versions.ts';
 
 export interface Upgrade {
   /** With the stored names. */
   readonly config: Config;
   readonly checked: CheckedConfig;
+  readonly hooks: HookTable;
   /** Those of `checked` that an earlier release has run last. Another pool's pipelines follow when that pool starts. */
   readonly pipelines: readonly CheckedPipeline[];
   /** The catalog, before this configuration is in it. */
@@ -30,4 +33,4 @@ export interface UpgradeStep {
 }
 
 /** In their order. */
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [{ check: checkWorkflowVersions }];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [{ check: checkWorkflowVersions }, FORMER_TOPICS_STEP];

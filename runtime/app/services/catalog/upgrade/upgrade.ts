@@ -35,7 +35,7 @@ interface Remainder {
 /** Its version is null until the data has today's format. */
 type StoredRemainder = Remainder & { readonly version: number | null };
 
-export interface UpgradeHost extends Pick<Upgrade, 'config' | 'checked' | 'znodes' | 'log'> {
+export interface UpgradeHost extends Pick<Upgrade, 'config' | 'checked' | 'hooks' | 'znodes' | 'log'> {
   readonly topics: () => Promise<Upgrade['topics']>;
   /** The configuration's name in a refusal. */
   readonly origin: string;

@@ -1,4 +1,4 @@
-/** Programs of release 0.1.2 that name the parts which a definition had then: `<name>.merged` and `<name>.handler`. */
+/** What a definition takes under the name of its topic `<name>.merged`, and how it exports a deletion. */
 
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,8 +10,8 @@ import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { add, at, numbers, START_MS } from './support.ts';
 
-const t = suite('scenario/streams/old-names', { timeoutMs: 120_000 });
-const directory = makeTemporaryDirectory('old-names');
+const t = suite('scenario/streams/merged-name', { timeoutMs: 120_000 });
+const directory = makeTemporaryDirectory('merged-name');
 const opened: { stop(): Promise<unknown> }[] = [];
 let folders = 0;
 
@@ -53,7 +53,7 @@ async function openWithRoutes() {
     return fetch(`http://127.0.0.1:${port}/api/events.${route}`, { ...request, signal });
   };
   const ask = async (route: string, params: object): Promise<string> => await (await send(route, params)).text();
-  return { app, send, ask };
+  return { app, ask };
 }
 
 t.after.each(async () => {
@@ -61,21 +61,12 @@ t.after.each(async () => {
 });
 t.after(() => directory.remove());
 
-t('the test kit lists the events of both topics, once each, also beside a consumer', async () => {
-  const topology = await inKit();
-  const valuesIn = (topic: string) => topology.events(topic).map(({ event }) => event.data);
-  await topology.publish(numbers, FIRST);
-  topology.consume('sums.merged', { group: 'g' }, () => {}).subscribe();
-  await topology.publish(numbers, at(3, 'a', 4));
-  assert.equal(valuesIn('sums.merged'), [1, 2, 4]);
-});
-
 t('a schema of the merged topic still checks the inputs', async () => {
   const app = await open({ config: { schemas: { 'sums.merged': { schema: { type: 'number', maximum: 5 } } } } });
   assert.equal([await sumAfter(app, 10), (await app.deadLetters('sums')).length], [3, 1]);
 });
 
-t('an export has a deletion as that handler has stored it, and after its import, older values stay out', async () => {
+t('an export has a deletion as an entry, and after its import, older values stay out', async () => {
   const handlers = [definePipeline('last', (from) => from('rows').keep())];
   const [source, target] = [await inKit({ handlers }), await inKit({ handlers })];
   await source.publish('rows', [at(5, 'a', 1), at(5, 'b', null), at(5, 'c', 3)]);
@@ -107,6 +98,9 @@ t('a seek in the merged topic skips the backlog of the inputs, or repeats them',
   await app.catchUp('sums');
   assert.is(await app.stateOf(sums, 'a'), 114);
   assert.match(await seek({ offset: 2 }), /start, end or a time/);
+  assert.match(await ask('groups', { topic: 'sums.merged' }), '"group":"sums"');
+  for (const route of ['tail', 'losses'])
+    assert.match(await ask(route, { topic: 'sums.merged', ...(route === 'tail' && { last: 1 }) }), 'stores no events');
 });
 
 t.run();
