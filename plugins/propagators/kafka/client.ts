@@ -38,6 +38,7 @@ export { isCopy } from './copy-format.ts';
 export { createWithTimings } from './create-topic.ts';
 export { DECODED_BYTES_MAX, type FetchResponse, unpackBatches } from './fetch-response.ts';
 export { kafkaCode } from './kafka-code.ts';
+export { ownGroupPath } from './own-group.ts';
 export { faultsOf, TIMINGS } from './own-topics.ts';
 export { isSplitMark, MARK_PARTITION } from './split-mark.ts';
 

@@ -42,16 +42,31 @@ export async function commitOffsets(
   await callBroker(consumer, 'OffsetCommit', coordinator, request);
 }
 
-interface OffsetQuery {
+interface GroupQuery {
   readonly groupId: string;
   readonly coordinator: number;
+}
+
+interface OffsetQuery extends GroupQuery {
   readonly topic: string;
   readonly partitions: readonly number[];
 }
 
 /** Leaves out the partitions that have none. */
 export async function fetchOffsets(call: CallBroker, query: OffsetQuery): Promise<readonly ListedOffset[]> {
-  const topics = [{ name: query.topic, partitionIndexes: [...query.partitions] }];
+  return await fetchOffsetsIn(call, query, [{ name: query.topic, partitionIndexes: [...query.partitions] }]);
+}
+
+/** In any topic. */
+export async function hasForeignOffsets(call: CallBroker, query: GroupQuery): Promise<boolean> {
+  return (await fetchOffsetsIn(call, query, null)).some(({ isOurs }) => !isOurs);
+}
+
+async function fetchOffsetsIn(
+  call: CallBroker,
+  query: GroupQuery,
+  topics: offsetFetchV9.OffsetFetchRequestTopic[] | null,
+): Promise<readonly ListedOffset[]> {
   const group = { groupId: query.groupId, memberId: null, memberEpoch: -1, topics };
   const request: offsetFetchV9.OffsetFetchRequest = [[group], true];
   const { groups } = await call<typeof request, offsetFetchV9.OffsetFetchResponse>(

@@ -8,6 +8,7 @@ import type { BrokerGroups, BrokerMember, ExternalMember, ListedOffset, TopicPla
 import { assignBySubscription, assignSpread, protocolOf } from './assigner.ts';
 import { callBroker } from './client.ts';
 import { type KafkaCluster, leadersOf, RECENT, type TopicLayout } from './cluster.ts';
+import { checkNoOtherProgram } from './group-owner.ts';
 import { closeMember, commitOffsets, fetchOffsets, joinedAs, sessionOptionsOf, TELL_MS } from './group-requests.ts';
 import type { KafkaOptions } from './options.ts';
 import { clientIdOf, parseClientId, readEnsembleId, refuseOtherApps, USE_PREFIX } from './other-apps.ts';
@@ -19,6 +20,8 @@ export interface GroupOptions extends Pick<KafkaOptions, 'prefetchBytes' | 'unse
   readonly from: TopicPlace;
   /** True for a pipeline that several processes may share: see assigner.ts. */
   readonly spreads?: boolean;
+  /** False for a consumer, which may share its group with another program on purpose. */
+  readonly isExclusive?: boolean;
   /** The member has left. */
   readonly onClosed: () => void;
   /** Resolves once the topic exists. */
@@ -53,8 +56,8 @@ class GroupSupply {
   #assigned: readonly number[] = [];
   #givesWay = false;
   #ensemble = '';
-  /** It joins only after this. */
-  #heldBack: Promise<void> | null = null;
+  /** It joins only after these. */
+  readonly #heldBack: Promise<void>[] = [];
   /** Resolves once it is certain that no other app is in the group. Null before the first join. */
   #admitted: Promise<void> | null = null;
   #hasWarned = false;
@@ -88,7 +91,7 @@ class GroupSupply {
         for (const [partition, offset] of offsets) this.#untold.set(partition, offset);
       },
       holdBack: (until) => {
-        this.#heldBack = until;
+        this.#heldBack.push(until);
       },
       giveWay: () => void this.#giveWay().catch((error: unknown) => this.#onFailure(error)),
       onClose: () => this.#close(),
@@ -123,7 +126,8 @@ class GroupSupply {
     });
     this.#closing.signal.addEventListener('abort', () => stop?.(), { once: true });
     this.#ensemble = await readEnsembleId(this.#groups);
-    await this.#heldBack;
+    await Promise.all(this.#heldBack);
+    if (this.#options.isExclusive) await this.#withRetries(() => checkNoOtherProgram(this.#cluster, this.#groupId));
     await this.#join();
     await Promise.all([this.#read(), this.#keepTelling(), this.#keepWaking()]);
   }

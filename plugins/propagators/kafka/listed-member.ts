@@ -6,7 +6,7 @@
  * | only members like itself | is given partitions, which only Kafka's tools notice |
  * | readers of this app, as from before a deploy | gives way, so they keep all partitions |
  * | a member of another ensemble, at the first join | holds up its reader, which fails if that member stays |
- * | a member of another program | stays out for good: it could take that one's partitions, and overwrite its offsets |
+ * | a member or offsets of another program | stays out for good: it could take that one's partitions, and overwrite its offsets |
  */
 
 import type { Consumer } from '@platformatic/kafka';
@@ -20,6 +20,7 @@ import {
 } from 'threadkeeper/plugin';
 import { assignSpread, protocolOf } from './assigner.ts';
 import { isRefusal, type KafkaCluster, KafkaRefusal, kafkaCode } from './cluster.ts';
+import { claimGroup, lookAtMembers } from './group-owner.ts';
 import {
   closeMember,
   closeWithoutLeaving,
@@ -29,7 +30,7 @@ import {
   sessionOptionsOf,
   TELL_MS,
 } from './group-requests.ts';
-import { clientIdOf, isOfOtherApp, parseClientId, readEnsembleId, refuseOtherApps } from './other-apps.ts';
+import { clientIdOf, isOfOtherApp, readEnsembleId, refuseOtherApps } from './other-apps.ts';
 
 const BACKOFF = { delayMs: 100, maxDelayMs: 30_000 };
 /** A coordinator that moves, or a rebalance, causes a few failures in a row. */
@@ -86,6 +87,7 @@ export class MergeMember implements ListedMember {
   /** Whether the group may have new members since the last look. */
   #hasRebalanced = false;
   #isAdmitted = false;
+  #isClaimed = false;
   /** Another app or program has the group. */
   #isOut = false;
   /** How often the reader has moved, and how many of those moves Kafka knows. */
@@ -177,18 +179,20 @@ export class MergeMember implements ListedMember {
 
   async #lookAtMembers(): Promise<void> {
     const isMember = this.#subscription !== null;
-    const { members } = await this.#cluster.describeGroup(this.#groupId);
+    const { members, otherProgram } = await lookAtMembers(this.#cluster, this.#groupId);
     this.#hasRebalanced = false;
-    const foreign = members.find(({ clientId }) => parseClientId(clientId).process === undefined);
-    if (foreign !== undefined) {
-      this.#isOut = true;
-      const who = `${foreign.clientId} at ${foreign.clientHost}`;
-      return this.#warn(`another program uses that group (${who}). Give one of the two another name, and restart`);
-    }
+    if (otherProgram !== null) return this.#stayOut(otherProgram);
+    this.#isClaimed ||= await claimGroup(this.#cluster, this.#groups, this.#options.group);
+    if (!this.#isClaimed) return this.#stayOut('it has offsets that are not ours');
     // Two apps that start together both find an empty group, so each looks again once it is a member.
     if (!this.#isAdmitted && members.some(({ clientId }) => isOfOtherApp(clientId, this.#ensemble)))
       await this.#untilOtherAppGoes();
     this.#isAdmitted ||= isMember;
+  }
+
+  #stayOut(sign: string): void {
+    [this.#isOut, this.#hasWarned] = [true, false];
+    this.#warn(`another program uses that group (${sign}). Give one of the two another name, and restart`);
   }
 
   async #untilOtherAppGoes(): Promise<void> {

@@ -343,7 +343,8 @@ class KafkaTopic implements Propagator {
   }
 
   subscribe(group: string, from: 'start' | 'end' = this.#options.from): Subscription {
-    return this.#join({ group, from, spreads: this.#cluster.context.neighbours !== undefined }).member;
+    const spreads = this.#cluster.context.neighbours !== undefined;
+    return this.#join({ group, from, spreads, isExclusive: true }).member;
   }
 
   async close(): Promise<void> {

@@ -17,15 +17,16 @@ export const PLACE_HELP =
   'start, end, an offset, a time (2024-05-01T10:00:00Z; UTC without an offset), or an age (90s, 15m, 2h, 1d)';
 
 /**
- * A whole number is an offset, unless it is Unix time in milliseconds or microseconds of this century: no partition has so many
- * events. Shorter numbers can be either, and are checked against the end of the topic (requests/event-requests.ts).
+ * A whole number is an offset, unless it is Unix time in milliseconds of this century: no partition has so many events, and a
+ * restore makes offsets jump far beyond that. Other numbers can be either, and are checked against the end of the topic (requests/event-requests.ts).
  * @throws InvalidArgumentError
  */
 export function parsePlace(text: string, nowMs: number): StartPosition {
   if (text === 'start' || text === 'end') return text;
   const agoMs = timeAgo(text, nowMs);
   if (agoMs !== null) return { timeMs: agoMs };
-  if (/^\d{1,15}$/.test(text) && !isLongUnixTime(text, nowMs)) return { offset: Number(text) };
+  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text)) && !isUnixMs(Number(text), nowMs))
+    return { offset: Number(text) };
   const timeMs = timeOf(text);
   if (timeMs >= 0) return { timeMs };
   throw new InvalidArgumentError(`expected ${PLACE_HELP}`);
@@ -51,10 +52,8 @@ function timeAgo(text: string, nowMs: number): number | null {
   return count !== undefined && isUnit(unit) ? Math.max(0, nowMs - Number(count) * UNIT_MS[unit]) : null;
 }
 
-function isLongUnixTime(text: string, nowMs: number): boolean {
-  if (Number(text) < 1e11) return false;
-  const timeMs = timeOf(text);
-  return timeMs >= CENTURY_MS && timeMs <= nowMs + UNIT_MS.d;
+function isUnixMs(number: number, nowMs: number): boolean {
+  return number >= CENTURY_MS && number <= nowMs + UNIT_MS.d;
 }
 
 /** @throws InvalidArgumentError with the reason */

@@ -297,24 +297,31 @@ export class KafkaTopic implements MoveSide {
     return known !== undefined && known.state !== 'EMPTY' && known.state !== 'DEAD';
   }
 
-  async setOffsets({ group, positions }: MovedGroup): Promise<string | null> {
+  async setOffsets({ group, positions, role = 'reader' }: MovedGroup): Promise<string | null> {
     if (await this.hasMembers(group)) return HAS_MEMBERS;
     const moved = positions.flatMap((position, partition) => (position === null ? [] : { partition, ...position }));
     if (moved.length === 0) return null;
-    const groups = brokerGroupsPath(await this.#broker());
-    const isKnown = (await this.#znodes.children(groups)).includes(group);
-    for (const { partition, offset, ahead } of moved) {
-      const path = `${groups}/${group}/${this.topic}/${partition}`;
-      // A pipeline that has been here before would take the new offset for a seek, and clear its waiting events.
-      if (isKnown) await this.#znodes.removeTree(path);
-      // Kafka has no place for what was handled out of order. Lists of dead letters read only the znode.
-      if (ahead.length > 0 || group.endsWith('.redrive'))
-        await this.#znodes.ensure(path, encodeOffset({ offset, ahead, member: '', generation: 0 }));
+    if (role !== 'reader' && !(await this.#claim(group)) && role === 'merge') return 'another program has it there';
+    // Kafka lets a group's offsets expire, and has no place for what was handled out of order.
+    const path = `${brokerGroupsPath(await this.#broker())}/${group}/${this.topic}`;
+    for (const { partition, offset, ahead } of role === 'merge' ? [] : moved) {
+      // A pipeline that has been here before would take a changed znode for a seek, and clear its waiting events.
+      await this.#znodes.removeTree(`${path}/${partition}`);
+      await this.#znodes.ensure(`${path}/${partition}`, encodeOffset({ offset, ahead, member: '', generation: 0 }));
     }
     const partitionOffsets = moved.map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }));
     const offsets = { groupId: this.#groupThere(group), topics: [{ name: this.topicThere, partitionOffsets }] };
     await this.atCoordinator(() => this.#admin.alterConsumerGroupOffsets(offsets));
     return null;
+  }
+
+  /** Notes that the group of a definition that merges is ours, if it is new. Our offsets would look like another program's. */
+  async #claim(group: string): Promise<boolean> {
+    const [cluster = ''] = (await this.#broker()).split('/');
+    const groupId = this.#groupThere(group);
+    const path = this.#client.ownGroupPath(group, { cluster, groupId });
+    if (!(await this.#patiently(() => this.#admin.listGroups())).has(groupId)) await this.#znodes.ensure(path);
+    return (await this.#znodes.read(path)) !== null;
   }
 
   /** The client's own retries keep asking a broker that is not the coordinator. `act` has to look it up again. */

@@ -4,6 +4,8 @@ import type { GroupPosition } from '../../../core/events/groups/offset-tracker.t
 import type { Deletion, RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 
 export interface MovedGroup {
+  /** Default `reader`. A definition that merges has only a copy of its position there, unless it was a reader before. */
+  readonly role?: 'reader' | 'merge' | 'both';
   /** Whether only Kafka has its offsets, and the ensemble has none. */
   readonly isOnlyAtBroker?: boolean;
   readonly group: string;

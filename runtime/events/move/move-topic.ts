@@ -160,12 +160,12 @@ export class TopicCopy {
       const moved = await this.#positionsOf(one, known.get(group));
       // It has read this topic itself, before a deploy made it merge.
       const positions = listed.get(group)?.map((place, at) => combinePlaces(place, moved[at] ?? place)) ?? moved;
-      listed.delete(group);
-      const problem = await target.setOffsets({ group, positions });
+      const role = listed.delete(group) ? 'both' : 'reader';
+      const problem = await target.setOffsets({ group, positions, role });
       outcomes.push({ group, problem, ...((await this.#hasMissed(one)) && { hasMissed: true }) });
     }
-    // If another app has such a group, the next start says so.
-    for (const [group, positions] of listed) await target.setOffsets({ group, positions });
+    // If another app or program has such a group, the next start says so.
+    for (const [group, positions] of listed) await target.setOffsets({ group, positions, role: 'merge' });
     return outcomes;
   }
 

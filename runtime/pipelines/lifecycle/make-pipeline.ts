@@ -10,7 +10,7 @@ import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelo
 import { flowOf, inputsOf, isReader } from '../../../core/events/plan/config-shape.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../core/events/scheduling/generator-rules.ts';
-import { deadLetterTopicOf } from '../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, stateTopicOf } from '../../../core/events/topics/names.ts';
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { StepContext } from '../../../core/hooks/steps.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
@@ -26,6 +26,7 @@ import type { HandlerRunner } from '../base/handler/handler-runner.ts';
 import type { StepName } from '../base/handler/outcome.ts';
 import { HandlerWatches } from '../base/handler/watches.ts';
 import type { MemoryWatch } from '../base/memory/memory-watch.ts';
+import type { CompleteSubscription } from '../base/plugins/complete-propagator.ts';
 import { whyNoStore } from '../base/plugins/propagator-features.ts';
 import type { Topic } from '../base/topics/topic.ts';
 import type { CrashGuard } from '../event-path/crashes/crash-guard.ts';
@@ -47,9 +48,11 @@ import { isFair } from '../tasks/tenants/fairness.ts';
 import type { Advances } from './advances.ts';
 import type { PendingConversion } from './catalog-access.ts';
 import { followKept } from './follow-kept.ts';
+import { heldWithoutPosition } from './lost-position.ts';
 import { type KeyServices, makeStore, requireStore, showKeys } from './make-keys.ts';
 import { peersOf, type RequestServices, repliesOf } from './make-requests.ts';
 import { checkMergedTopics, growthOf, makeStreamRunner, runMerge, type StreamServices } from './make-streams.ts';
+import { needsChangeLog } from './open-topics.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
 import { type BaseServices, contextOf, logsFor, ownTopic, writerOf } from './services.ts';
@@ -128,7 +131,7 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
   if (!isReader(checked.config) || shared.conversions.has(pipeline)) return null;
   const services = logsFor(name, shared);
   const { znodes, seams, watch, sharing, crashGuard } = services;
-  const subscription = topic.propagator.subscribe(pipeline);
+  const subscription = subscribe(checked, topic, services);
   const stops = services.rounds.stopsOf(pipeline);
   if (stops !== null) subscription.stopAt(stops);
   const onRedrives = (listener: () => void): (() => void) => {
@@ -155,6 +158,23 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
       noticePath: redrivesPath(pipeline),
     },
     seams,
+  });
+}
+
+function subscribe(checked: CheckedPipeline, topic: Topic, services: PipelineServices): CompleteSubscription {
+  const { config } = checked;
+  const subscription = topic.propagator.subscribe(config.storedName);
+  const isStateful = hasKeyState(checked) || needsChangeLog(checked, services);
+  // On the event log, the state and the offsets are in one data directory.
+  if (!isStateful || topic.propagator.external?.listing === undefined) return subscription;
+  const findState = () =>
+    ownTopic(checked, { name: stateTopicOf(config.storedName), purpose: 'state' }, services).find();
+  return heldWithoutPosition(subscription, {
+    config,
+    topic,
+    findState,
+    znodes: services.znodes,
+    seams: services.seams,
   });
 }
 

@@ -92,7 +92,7 @@ export class Sink implements IntakeReader {
 
   /** Why its operators wait for a deploy or a reprocess; otherwise null. */
   get heldBecause(): string | null {
-    return this.#options.runner.states?.heldBecause ?? this.intake.subscription.inputs?.heldBecause ?? null;
+    return this.#options.runner.states?.heldBecause ?? this.intake.subscription.heldBecause();
   }
 
   get hasWaitingResults(): boolean {

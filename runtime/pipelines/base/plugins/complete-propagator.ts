@@ -76,6 +76,8 @@ export function completeSubscription(given: NotingSubscription) {
     onAssigned: (listener: () => void) => given.onAssigned?.(listener) ?? (() => {}),
     handovers: given.handovers,
     inputs: given.inputs,
+    /** Why it has no position to continue from. */
+    heldBecause: (): string | null => given.inputs?.heldBecause ?? null,
     seekOf: (partition: number) => given.seekOf?.(partition) ?? 0,
     keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
     seeksBackOf: (partition: number) => given.seeksBackOf?.(partition),

@@ -12,9 +12,10 @@ t('a place is start, end, an offset, a time or an age', () => {
   assert.equal(parsePlace('123456789012345', NOW), { offset: 123_456_789_012_345 });
   assert.equal(parsePlace('2024-05-01T10:00:00Z', NOW), { timeMs: Date.UTC(2024, 4, 1, 10) });
   assert.equal(parsePlace('2024-05-01T12:00:00.5+02:00', NOW), { timeMs: Date.UTC(2024, 4, 1, 10) + 500 });
-  for (const text of ['2024-05-01', '2024-05-01 00:00', '1 May 2024', '1714521600000', '1714521600000000'])
+  for (const text of ['2024-05-01', '2024-05-01 00:00', '1 May 2024', '1714521600000'])
     assert.equal(parsePlace(text, NOW), { timeMs: Date.UTC(2024, 4, 1) }, text);
-  for (const offset of [2024, 20240501, 1714521600, 171452160000])
+  // The last one is from a restore, which makes offsets jump to its time in microseconds.
+  for (const offset of [2024, 20240501, 1714521600, 171452160000, 1714521600000007])
     assert.equal(parsePlace(String(offset), NOW), { offset });
   for (const [text, ms] of [
     ['250ms', 250],
