@@ -1,11 +1,9 @@
 /**
  * The seed of `scan` and `reduce`. A function may change its total in place, so each total begins with a deep copy.
  *
- * Two kinds of objects stay shared: one that is frozen throughout, because nothing can change it, and one with private members, which no
- * copy would have.
+ * An object that is frozen throughout stays shared. No copy would have an object's private members, so a seed with those is refused.
  */
 
-import type { PluginLog } from 'threadkeeper/plugin';
 import { copyOf } from '../../core/events/operators/state-values.ts';
 import { checkStorable } from './stored.ts';
 
@@ -14,18 +12,21 @@ const PRIVATE_USES = [/\.\s*#[\p{L}$_]/u, /\.(?:get|set|has)\(this[,)]/, /(?<![.
 
 export class Seed {
   readonly #value: unknown;
-  readonly #privateClasses: readonly string[];
   /** The usual seed is plain, and takes the quicker way. */
   readonly #copyOfSeed: (seed: unknown) => unknown;
   /** `copyOf` shares instances, so a total that begins as one needs the slower way too. */
   readonly #copyOfTotal: (total: unknown) => unknown;
 
-  /** @throws TypeError if a step could not store it */
+  /** @throws TypeError if a step could not store or copy it */
   constructor(given: unknown) {
     checkStorable(given, 'the seed');
     const objects = [...objectsIn(given)];
     const hasInstances = objects.some((one) => !isPlain(one) && !isShared(one));
-    this.#privateClasses = [...new Set(objects.filter(hasPrivateMembers).map((one) => one.constructor.name))];
+    const hidden = objects.find((one) => hasPrivateMembers(one));
+    if (hidden !== undefined)
+      throw new TypeError(
+        `the seed cannot be copied for each key, because class ${hidden.constructor.name} has private members. Use plain fields, or keep that object outside the seed`,
+      );
     this.#copyOfSeed = hasInstances || objects.some(Object.isFrozen) ? deepCopyOf : copyOf;
     this.#copyOfTotal = hasInstances ? deepCopyOf : copyOf;
     this.#value = this.#copyOfSeed(given);
@@ -45,13 +46,6 @@ export class Seed {
   storable(total: unknown): unknown {
     checkStorable(total, 'the total');
     return this.#copyOfTotal(total);
-  }
-
-  warnIfShared(log: PluginLog): void {
-    for (const name of this.#privateClasses)
-      log.warn(
-        `its seed cannot be copied: class ${name} has private members, so all keys share that object. If you change it in place, use plain fields instead`,
-      );
   }
 }
 

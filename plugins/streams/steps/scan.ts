@@ -30,7 +30,6 @@ export const scan = {
       create(setup) {
         const { context, isOnlyKept } = setup;
         const checkPartition = partitionCheck(context.log, 'key', 'each partition has its own total');
-        seed.warnIfShared(context.log);
         const [order, past] = [new MixedOrder(context), new UnsortedPast(setup)];
         return {
           ...totals.members('total'),

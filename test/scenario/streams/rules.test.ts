@@ -86,7 +86,7 @@ t('a copy of a seed has its methods, and a seed that cannot change is still the 
   assert.equal(valuesIn('firsts'), [{ sum: 1 }, { sum: 1 }, { sum: 0 }]);
 });
 
-t('a seed with private members still works, and the log says that all keys share it', async () => {
+t('a seed with private members is refused, because all keys would share it', () => {
   const hidden = new WeakMap<object, number>();
   class Rate {
     readonly #factor = 2;
@@ -106,10 +106,8 @@ t('a seed with private members still works, and the log says that all keys share
     const seed = { rate, sum: 0 };
     const add = (total: typeof seed, value: number) => ({ ...total, sum: total.sum + total.rate.times(value) });
     const sums = (values: Stream<number>) => values.scan(add, seed).map(({ sum }) => sum);
-    await run(definePipeline('rated', (from) => sums(from(numbers)).to('out')));
-    await topology.publish(numbers, [at(0, 'a', 1), at(1, 'b', 10)]);
-    assert.equal(valuesIn('out'), [2, 20]);
-    assert.match(topology.lines.join('\n'), /step scan: .*Rate has private members, so all keys share/);
+    const define = () => definePipeline('rated', (from) => sums(from(numbers)).to('out'));
+    assert.throws(define, /seed cannot be copied for each key, because class \w*Rate has private members/);
   }
 });
 

@@ -68,6 +68,8 @@ export function canContinue(
   const { position, sizes, parts }: Partial<Saved> = JSON.parse(mark);
   if (hasParts && parts === undefined && sizes?.some(([, size]) => size > 0)) return false;
   if (position == null) return false;
+  // Entries without a record to look for would fit any log.
+  if (position.anchor === null && position.unreadId === null && sizes?.some(([, size]) => size > 0)) return false;
   if (place !== null && ((position.home ?? 0) !== place.logPartition || position.next < place.offset)) return false;
   return sizes?.length === stateful.length && sizes.every(([name]) => stateful.includes(name));
 }

@@ -256,15 +256,17 @@ class Reading {
       const { events, next, end } = chunk;
       this.#found = findingsAfter(this.#found, chunk);
       this.#requireTrust(this.#found, hasOffsets);
-      let { unreadId } = copy.reached ?? NEW_STORE;
-      for (const [at, { offset, event }] of events.entries()) {
+      const { unreadId: awaited } = copy.reached ?? NEW_STORE;
+      const unreadId = events.some(({ event }) => event.id === awaited) ? null : awaited;
+      const last = anchorOf(events.at(-1));
+      // Before the changes: a save of only some of them has to name a record too, or it would fit any log.
+      if (last !== null && next > this.#read.from.next) copy.onCommitted(unreadId ?? last.id);
+      for (const [at, { offset }] of events.entries()) {
         const change = changes[at];
-        if (event.id === unreadId) unreadId = null;
         if (change?.partition === restore.partition && offset >= this.#read.from.next) copy.state.restore(change);
       }
-      const progress = progressOf(this.#read, this.#found, { last: anchorOf(events.at(-1)), next });
+      const progress = progressOf(this.#read, this.#found, { last, next });
       const reached = { ...(copy.reached ?? this.#read.from), ...progress, losses: this.#found.losses };
-      if (events.length > 0 && next > this.#read.from.next) copy.onCommitted(unreadId ?? reached.anchor?.id ?? '');
       copy.moveTo(hasOffsets ? { ...reached, unreadId } : null);
       restore.share = (next - this.start) / Math.max(1, end - this.start);
       restore.problem = null;
