@@ -12,6 +12,7 @@ import { defineTopic } from '../../core/hooks/index.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import * as workflow from '../../plugins/workflow/index.ts';
 import { defineApp, type Runtime } from '../../runtime/app/index.ts';
+import { type ArchivePlace, type Place, placeArchive } from '../support/archive-places.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
@@ -26,6 +27,7 @@ const { now } = Date;
 
 let directory: ReturnType<typeof makeTemporaryDirectory>;
 let before: { timeMs: number; runs: Record<string, workflow.WorkflowRun>; calls: string[] };
+let placed: ArchivePlace | undefined;
 let app: Runtime;
 let jobs: workflow.RunsHandle;
 let parents: workflow.RunsHandle;
@@ -33,6 +35,7 @@ let calls: string[];
 
 t.after.each(async () => {
   await app?.close();
+  await placed?.close();
   Date.now = now;
   directory.remove();
 });
@@ -44,14 +47,15 @@ function unpack(format: number): void {
 }
 
 /** @param afterMs  since the kill */
-async function open(afterMs: number): Promise<void> {
+async function open(afterMs: number, place: Place = 'log'): Promise<void> {
   const shiftMs = before.timeMs + afterMs - now();
   Date.now = () => now() + shiftMs;
   calls = [];
   const { job, parent } = handlersOf(workflow, defineTopic, { isUpgraded: true, calls });
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, 'data') };
+  placed = await placeArchive(ensemble.dataDir, place);
   const pipelines = [job, parent].map((handler) => ({ name: handler.name, topic: handler.name, handler }));
-  app = await start({ log: () => {}, config: { ensemble, propagator: 'log', pipelines } });
+  app = await start({ log: () => {}, config: { ensemble, propagator: placed.propagator, pipelines } });
   [jobs, parents] = [workflow.runsOf(app, job), workflow.runsOf(app, parent)];
 }
 
@@ -84,14 +88,14 @@ for (const format of FORMATS)
   });
 
 for (const format of FORMATS)
-  for (const store of ['kept', 'lost'])
+  for (const store of ['kept', 'lost', 'left behind by a move to Kafka'])
     t(
       `jobs of format ${format} in every phase continue with their ids and checkpoints, with a store that is ${store}`,
       async () => {
         unpack(format);
         if (store === 'lost') rmSync(join(directory.path, 'data/stores'), { recursive: true });
         // Delays and backoffs are over, and nothing has expired.
-        await open(2 * 3_600_000);
+        await open(2 * 3_600_000, store.includes('Kafka') ? 'kafka' : 'log');
         await jobs.resume();
         for (const key of ['failed', 'held']) await jobs.retry(key);
         await parents.retry('called-failed');

@@ -14,6 +14,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { retryRun, type WorkflowRun } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { type ArchivePlace, placeArchive } from '../support/archive-places.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
@@ -24,14 +25,17 @@ import { chatOf, jobsOf, ordersOf } from './upgraded-handlers.ts';
 
 const t = suite('faults/runs and tasks upgrade');
 const WRITTEN_MS = { '6-runs': 1798464288847, 7: 1798464360293, 8: 1798484552312, '9-runs': 1798544793550 };
+const MOVED = 'left behind by a move to Kafka';
 const FAIR = { limits: { perTenant: {} }, priorities: true };
 const { now } = Date;
 let directory: ReturnType<typeof makeTemporaryDirectory>;
+let placed: ArchivePlace | undefined;
 let app: Runtime;
 let calls: Record<'orders' | 'chat' | 'jobs', string[]>;
 
 t.after.each(async () => {
   await app?.close();
+  await placed?.close();
   Date.now = now;
   directory.remove();
 });
@@ -54,8 +58,9 @@ async function open(version: keyof typeof WRITTEN_MS, store = 'kept'): Promise<v
     }),
     ...(typeof version === 'number' && { jobs: { use: jobsOf({ isUpgraded: true, calls: calls.jobs }), ...FAIR } }),
   };
+  placed = await placeArchive(ensemble.dataDir, store === MOVED ? 'kafka' : 'log');
   const pipelines = Object.entries(handlers).map(([name, handler]) => ({ name, topic: name, handler }));
-  app = await start({ log: () => {}, config: { ensemble, propagator: 'log', pipelines } });
+  app = await start({ log: () => {}, config: { ensemble, propagator: placed.propagator, pipelines } });
 }
 
 const runOf = (key: string) => app.stateOf<WorkflowRun>('orders', key);
@@ -93,6 +98,16 @@ t('runs of format 6 continue where they were, and a failed one is final', async 
   await checkFailedRun();
 });
 
+t('runs of format 9 continue on Kafka', async () => {
+  await open('9-runs', MOVED);
+  await finishRuns(['calling: ship 1']);
+});
+
+t('runs of format 6 continue on Kafka', async () => {
+  await open('6-runs', MOVED);
+  await finishRuns();
+});
+
 t('runs of format 6 get their labels when their states are written back', async () => {
   await open('6-runs');
   for (const key of ['done', 'failed', 'waiting']) {
@@ -103,7 +118,7 @@ t('runs of format 6 get their labels when their states are written back', async 
   assert.equal(await countsOf('orders'), { done: 4, failed: 2 });
 });
 
-for (const store of ['kept', 'lost']) {
+for (const store of ['kept', 'lost', MOVED]) {
   t(`all work of format 7 ends once and in its order, with a store that is ${store}`, async () => {
     await open(7, store);
     await finishRuns(['calling: ship 1']);

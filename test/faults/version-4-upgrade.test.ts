@@ -12,6 +12,7 @@
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { type ArchivePlace, type Place, placeArchive } from '../support/archive-places.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -20,6 +21,7 @@ import { unpackFixture } from '../support/unpack-fixture.ts';
 
 const t = suite('faults/version 4 upgrade');
 let directory: ReturnType<typeof makeTemporaryDirectory>;
+let placed: ArchivePlace | undefined;
 let runtime: Runtime | null = null;
 
 t.before.each(() => {
@@ -28,10 +30,11 @@ t.before.each(() => {
 
 t.after.each(async () => {
   await runtime?.close();
+  await placed?.close();
   directory.remove();
 });
 
-async function takesEffectOnce(fixture: string): Promise<void> {
+async function takesEffectOnce(fixture: string, place: Place = 'log'): Promise<void> {
   unpackFixture(fixture, directory.path);
   const use = defineHandler<undefined, readonly string[]>({
     name: 'carts',
@@ -42,9 +45,10 @@ async function takesEffectOnce(fixture: string): Promise<void> {
     }),
   });
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, 'data') };
+  placed = await placeArchive(ensemble.dataDir, place);
   const opened = await start({
     log: () => {},
-    config: { ensemble, propagator: 'log', pipelines: [{ name: 'carts', topic: 'items', handler: use }] },
+    config: { ensemble, propagator: placed.propagator, pipelines: [{ name: 'carts', topic: 'items', handler: use }] },
   });
   runtime = opened;
   const { pipelines } = opened;
@@ -70,5 +74,7 @@ t('after kill -9, state, timers, waiting events and dead letters of version 4 al
 );
 
 t('they do after a clean stop too', () => takesEffectOnce('data-directory-version-4-stopped'));
+
+t('and on Kafka', () => takesEffectOnce('data-directory-version-4', 'kafka'));
 
 t.run();

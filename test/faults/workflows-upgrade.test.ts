@@ -16,6 +16,7 @@ import { join } from 'node:path';
 import * as hooks from '../../core/hooks/index.ts';
 import * as workflow from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { type ArchivePlace, type Place, placeArchive } from '../support/archive-places.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -48,6 +49,7 @@ const CALLS = [
 
 let directory: ReturnType<typeof makeTemporaryDirectory>;
 let before: { timeMs: number; runs: Record<string, Record<string, workflow.WorkflowRun>>; calls: string[] };
+let placed: ArchivePlace | undefined;
 let app: Runtime;
 let calls: string[];
 
@@ -59,19 +61,21 @@ function unpack(format: number): void {
 
 t.after.each(async () => {
   await app?.close();
+  await placed?.close();
   Date.now = now;
   directory.remove();
 });
 
 /** @param afterMs  since the kill */
-async function open(afterMs: number): Promise<readonly workflow.RunPlugin[]> {
+async function open(afterMs: number, place: Place = 'log'): Promise<readonly workflow.RunPlugin[]> {
   const shiftMs = before.timeMs + afterMs - now();
   Date.now = () => now() + shiftMs;
   calls = [];
   const handlers = workflowsOf(workflow, hooks, { isUpgraded: true, calls });
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, 'data') };
+  placed = await placeArchive(ensemble.dataDir, place);
   const pipelines = handlers.map((handler) => ({ name: handler.name, topic: handler.name, handler }));
-  app = await start({ log: () => {}, config: { ensemble, propagator: 'log', pipelines } });
+  app = await start({ log: () => {}, config: { ensemble, propagator: placed.propagator, pipelines } });
   return handlers;
 }
 
@@ -110,14 +114,14 @@ for (const format of FORMATS)
   });
 
 for (const format of FORMATS)
-  for (const store of ['kept', 'lost'])
+  for (const store of ['kept', 'lost', 'left behind by a move to Kafka'])
     t(
       `open runs of format ${format} and their children continue where they were, and end, with a store that is ${store}`,
       async () => {
         unpack(format);
         if (store === 'lost') rmSync(join(directory.path, 'data/stores'), { recursive: true });
         // Sleeps, timeouts and backoffs are over, and nothing has expired.
-        for (const handler of await open(600_000)) {
+        for (const handler of await open(600_000, store.includes('Kafka') ? 'kafka' : 'log')) {
           await finishRuns(handler.name, workflow.runsOf(app, handler));
           assertCalls(handler.name);
         }
