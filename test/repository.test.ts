@@ -11,7 +11,7 @@ import { NODE_LINES } from './ci/node-lines.ts';
 import { ALWAYS, selectTests } from './ci/selection.ts';
 import { readDurations } from './support/durations.ts';
 import { importProblem } from './support/import-rules.ts';
-import { NAMES_THE_PAST, PAST_OUTSIDE_COMPAT } from './support/past-outside-compat.ts';
+import { NAMES_THE_PAST, OF_THE_PAST, PAST_OUTSIDE_COMPAT } from './support/past-outside-compat.ts';
 import {
   fileExists,
   findCycles,
@@ -317,9 +317,9 @@ repository('errors are told apart by their codes, and not by their messages', ()
   assert.equal(found.sort(), Object.keys(MESSAGE_READERS).sort());
 });
 
-repository('what knows of earlier releases is in compat/, or is listed with its reason', () => {
+repository('what knows of earlier releases has a file for that, or is listed with its reason', () => {
   const found = files
-    .filter((path) => /^(core|runtime|plugins)\/(?!compat\/|page\/compat[.-]|.*\/upgrade\/).*\.tsx?$/.test(path))
+    .filter((path) => /^(core|runtime|plugins)\/.*\.tsx?$/.test(path) && !OF_THE_PAST.test(path))
     // A phrase may continue on the comment's next line.
     .filter((path) => NAMES_THE_PAST.test(read(path).replaceAll(/\n *(\*|\/\/)/g, '')));
   const unlisted = found.filter((path) => !PAST_OUTSIDE_COMPAT.includes(path));

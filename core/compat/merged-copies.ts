@@ -4,7 +4,7 @@
  */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
-import type { InputPosition } from '../events/groups/merge-position.ts';
+import type { InputPosition, MergePosition } from '../events/groups/merge-position.ts';
 
 /** Stands for the topic's id in a position. */
 export const COPY_ID = 'copy';
@@ -40,4 +40,9 @@ export function originalOf(event: CloudEvent): { readonly topic: string; readonl
   for (const name in event) if (name !== INPUT_ATTRIBUTE && name !== TIME_ATTRIBUTE) original[name] = event[name];
   if (typeof event[TIME_ATTRIBUTE] === 'string') original.time = event[TIME_ATTRIBUTE];
   return { topic: String(event[INPUT_ATTRIBUTE]), event: original as CloudEvent };
+}
+
+/** The offsets of the inputs say nothing while the steps have yet to get events from before them. */
+export function unlessBehind(position: MergePosition): MergePosition {
+  return position.merged.some(({ topicId }) => topicId === COPY_ID) ? { ...position, merged: [] } : position;
 }

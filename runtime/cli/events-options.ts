@@ -359,7 +359,7 @@ function declareRuns(events: Command, run: RunCommand): void {
     .addHelpText(...examples('threadkeeper events runs remove mail --status failed'))
     .action(run(async () => (await import('./events/runs.ts')).removeRuns));
   ofRuns('upgrade', 'label the runs of data format 6, so that status, the metrics and the web page count them').action(
-    run(async () => (await import('./events/unlabeled-runs.ts')).upgradeRuns),
+    run(async () => (await import('./events/old-runs.ts')).upgradeRuns),
   );
   declareRunCalls(runs, run);
   declareRunCheck(runs, run);

@@ -3,8 +3,8 @@
 import type { JSX } from 'preact';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
 import { markOf, messageOf, progressOf, UNDOS } from './key-run.js';
+import { changedStepsInState, headOf, type Stored } from './old-runs.js';
 import { isStep, type Step } from './run-step.js';
-import { changedStepsInState, headOf, type Stored } from './unlabeled-runs.js';
 import { countText } from './widgets.js';
 
 const CHANGES_SHOWN = 8;

@@ -9,6 +9,7 @@ import type { Groups } from '#runtime/app/api/requests/run-search.js';
 import { ask } from './api.js';
 import { Findings } from './health.js';
 import { KeyLink } from './key-search.js';
+import { Unlabeled } from './old-runs.js';
 import { usePages } from './pages.js';
 import { useAnswer, useSettled } from './requests.js';
 import { go, linkTo, type ViewProps } from './route.js';
@@ -16,7 +17,6 @@ import { ChangeMany, RunActions } from './run-actions.js';
 import { NOT_STARTED, PhaseBadge, PhaseTiles, stepText, useOverviews } from './run-phases.js';
 import { StartRun } from './run-start.js';
 import { NextStarts } from './schedules.js';
-import { Unlabeled } from './unlabeled-runs.js';
 import { Action, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
 
 const PAGE = 50;

@@ -97,7 +97,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   const loader = mainThreadLoader(directory, seams, { apps: options.apps });
   const checked = await checkPipelines({ config, loader, origin, directory, seams, wrapHandler });
   const admission = admitted(await catalog.check(config, 'start'), origin);
-  await catalog.upgrade?.(config, checked, origin, loader.hooks);
+  await options.upgrade?.({ config, checked, origin, hooks: loader.hooks });
   const pipelines = new Pipelines({ ...options, config }, seams, loader);
   try {
     await pipelines.open(checked, admission);

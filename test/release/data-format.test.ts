@@ -5,7 +5,8 @@ import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from 'threadkeeper/client';
 import { startTestEnsemble } from 'threadkeeper/testing';
-import { upgradeData } from '../../runtime/app/services/catalog/upgrade/upgrade.ts';
+import { HookTable } from '../../core/hooks/plugin-hooks.ts';
+import { upgradeData } from '../../runtime/app/services/upgrade/upgrade.ts';
 import { clientZnodes } from '../../runtime/events/shared/client-znodes.ts';
 import { EventZnodes } from '../../runtime/events/shared/event-znodes.ts';
 import { seamsWith } from '../../runtime/events/shared/seams.ts';
@@ -224,7 +225,12 @@ t('on Kafka, a crash after any write of the upgrade leads to the same znodes', a
       NEVER,
     );
     const nothing = { pipelines: [], topics: [] };
-    const host = { config: unchecked<never>(nothing), checked: nothing, topics: async () => unchecked<never>(null) };
+    const host = {
+      config: unchecked<never>(nothing),
+      checked: nothing,
+      hooks: new HookTable(),
+      topics: async () => unchecked<never>(null),
+    };
     const run = upgradeData({ ...host, znodes: crashing, log: seams.log, origin: '', ownId: 'new', async wait() {} });
     return await run.then(
       () => true,

@@ -77,7 +77,7 @@ const PIPELINE_FOLDERS = grouped({
 const APP_FOLDERS = grouped({
   config: 'access zoo-cfg * live',
   data: 'directory backup continuous-backup',
-  services: 'signals ensemble taps observers health processes catalog move',
+  services: 'signals ensemble taps observers health processes catalog upgrade move',
   calls: 'operations link relay coordination remote plugin-app',
   assembly: 'parts *',
   api: 'requests http page-server sockets',
@@ -221,13 +221,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     areas: [...events('move', EVENT_FOLDERS.slice(0, -1)).areas, 'plugins/propagators/kafka/client.ts'],
   },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
-  // The definition of an older copy brings no `RunKind`.
   { ...core('core/events/', ...upTo('client', 'core')), from: 'core/compat/' },
-  ...[runtime('events'), PIPELINES, runtime('app'), tool('cli')].map((rule) => ({
-    ...rule,
-    from: rule.from.replace('/', '/compat/'),
-  })),
-  { ...runtime('app'), from: 'runtime/compat/streams/', areas: [...runtime('app').areas, 'runtime/compat/streams/'] },
   { from: 'plugins/compat/', areas: [...RUNS, 'plugins/'], packages: ['rxjs'], node: true },
   ...inOrder(PIPELINES, PIPELINE_FOLDERS),
   events('registry', ['shared']),
@@ -335,8 +329,7 @@ function layerServedBy(path: string): string | undefined {
   const [top, folder, layer] = path.split('/');
   if (folder !== 'compat') return undefined;
   if (top === 'plugins') return layer === 'job' || layer === 'workflow' ? 'plugins/runs/' : `plugins/${layer}/`;
-  if (layer === 'streams') return 'runtime/app/';
-  return top === 'core' ? 'core/events/' : `runtime/${layer}/`;
+  return 'core/events/';
 }
 
 /** `ajv/dist/2020.js` is of package ajv, `@a/b/c` of @a/b. */

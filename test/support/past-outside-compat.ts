@@ -1,4 +1,7 @@
-/** The files outside compat/ that may speak of earlier releases, by their reason. Remove a file when you can, and avoid adding one. */
+/** The other files that may speak of earlier releases, by their reason. Remove a file when you can, and avoid adding one. */
+
+/** The files whose job it is. */
+export const OF_THE_PAST = /\/(compat|upgrade|version-1)\/|\/old-[^/]+$/;
 
 /** How our comments and messages name the past. */
 export const NAMES_THE_PAST =
@@ -6,10 +9,7 @@ export const NAMES_THE_PAST =
 
 const BY_REASON = {
   'it has the number of the format': ['core/events/topics/data-format.ts'],
-  'it shows or labels the runs of data format 6': [
-    'runtime/cli/events/unlabeled-runs.ts',
-    'runtime/page/unlabeled-runs.tsx',
-  ],
+  'it keeps a frozen worker from committing': ['runtime/pipelines/lifecycle/fenced-rounds.ts'],
   'it writes or sends something so that an earlier release can read it': [
     'core/events/envelope/shared-ids.ts',
     'core/events/operators/joined-changes.ts',

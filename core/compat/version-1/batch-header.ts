@@ -19,7 +19,7 @@
  *               66 sequence        8  of the first record; -1: none
  *               74 voidSuffix        1  0: visible, 0xff: aborted
  *               75 reserved        1  0
- *     body    = 76 records, see records.ts; compressed, see runtime/compat/events/version-1/batch-body.ts; then masked
+ *     body    = 76 records, see records.ts; compressed, see runtime/events/storage/version-1/batch-body.ts; then masked
  */
 
 import { readLong } from '../../events/batch-bytes/batch-header.ts';

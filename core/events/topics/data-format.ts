@@ -2,7 +2,7 @@
  * The number of the data format keeps a release away from data that it would misread (E122). It is stored twice: in the znode of the
  * producer ids, which every release reads before it opens a topic, and as a child of the catalog, for an ensemble without an event log.
  *
- * runtime/app/services/catalog/upgrade writes it, and its README lists the formats.
+ * runtime/app/services/upgrade writes it, and its README lists the formats.
  */
 
 import { wholeNumber } from './json-znode.ts';

@@ -10,8 +10,8 @@ import { definedSteps, mergedTopicOf, type PipelineOutline } from '../../../core
 import type { Plugin } from '../../../core/hooks/define.ts';
 import { ConfigError, type ConfigProblem, messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { withoutKeepHandler } from '../../compat/app/keep-settings.ts';
 import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
+import { withoutKeepHandler } from './old-keep-settings.ts';
 import { type Environment, fillVariables } from './variables.ts';
 
 export interface Definition {

@@ -232,7 +232,7 @@ async function refuseOlderRelease(config: EnsembleConfig): Promise<void> {
   if (config.inMemory || !existsSync(join(config.dataDir, JOIN_FOLDER))) return;
   // The directory's lock refuses the start itself, and names its holder.
   if (useOfDirectories(config) !== null) return;
-  await (await import('../services/catalog/upgrade/older-processes.ts')).refuseOlderGuests(config.dataDir);
+  await (await import('../services/upgrade/older-processes.ts')).refuseOlderGuests(config.dataDir);
 }
 
 /** With `ensemble.backup`, an empty data directory is restored first. */
@@ -269,7 +269,7 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
   const whenReached = async (signal: AbortSignal): Promise<void> => {
     ({ reportsCommits } = await ensemble.reached(signal));
     if (start.isCommand !== true) {
-      const { refuseOlderWorkers } = await import('../services/catalog/upgrade/older-processes.ts');
+      const { refuseOlderWorkers } = await import('../services/upgrade/older-processes.ts');
       await refuseOlderWorkers(runtime.parts.ensemble.patientZnodes);
     }
     // What is known without loading a plugin is refused before the process reports that it is ready.

@@ -12,9 +12,9 @@ import type { LoadedConfig } from '../../app/config/load.ts';
 import { JOIN_FOLDER } from '../../app/data/directory/data-directories.ts';
 import type { CatalogReader } from '../../app/services/catalog/catalog-znodes.ts';
 import { type Comparison, compareWithStored, wantedBy } from '../../app/services/catalog/comparison.ts';
+import { withoutConverted } from '../../app/services/catalog/old-keep-names.ts';
 import { readPartitionCounts } from '../../app/services/catalog/partition-counts.ts';
 import { openQuietly } from '../../app/start/open-quietly.ts';
-import { currentComparison } from '../../compat/app/older-comparison.ts';
 import { VERSION_DIRECTORY, type VerifiedReplica, verifyReplica } from '../../ensemble/files.ts';
 import type { EnsembleConfig } from '../../ensemble/settings.ts';
 import { AdminClient, RefusedError } from '../../kit/admin/admin-client.ts';
@@ -32,13 +32,13 @@ export async function compareConfig(loaded: LoadedConfig, flags: ProcessFlags): 
   const client = named === null ? await connectIfRunning(ensemble) : await AdminClient.connect(named);
   try {
     const params = { pipelines: wantedBy(config), dataDir: named === null ? ensemble.dataDir : undefined };
-    if (client !== null) return currentComparison(await ask(client, 'config.compare', params), config);
+    if (client !== null) return withoutConverted(await ask(client, 'config.compare', params), config);
   } catch (error) {
     if (!(error instanceof RefusedError && error.code === 'OTHER_DATA')) throw error;
   } finally {
     client?.close();
   }
-  return hasData(ensemble) ? currentComparison(await compareWithDirectory(loaded), config) : null;
+  return hasData(ensemble) ? withoutConverted(await compareWithDirectory(loaded), config) : null;
 }
 
 async function compareWithDirectory(loaded: LoadedConfig): Promise<Comparison> {

@@ -10,10 +10,10 @@ import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { formatTable, printable } from '../base/printing.ts';
+import { checkLabels, hasAllLabels } from './old-runs.ts';
 import { changeFlow } from './pipelines.ts';
 import { printRows } from './state.ts';
 import { explainUnchangedRuns } from './unchanged-runs.ts';
-import { checkLabels, hasAllLabels } from './unlabeled-runs.ts';
 
 const CHANGES_AT_ONCE = 100;
 

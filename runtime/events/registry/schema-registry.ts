@@ -20,9 +20,9 @@ import {
   WITH_DELETED,
 } from '../../../core/events/registry/registry-state.ts';
 import { canonicalJson } from '../../../core/kit/json-text.ts';
-import { firstFreeGuid } from '../../compat/events/old-stores.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import type { ParsedSchema } from './formats/parsed-schema.ts';
+import { firstFreeGuid } from './old-guids.ts';
 import { parseSchema } from './parse-schema.ts';
 import { RegistryStore } from './registry-store.ts';
 

@@ -14,12 +14,12 @@ import { StoreDamageError, StoreReadError } from '../../../core/events/store/ord
 import { messageOf } from '../../../core/kit/errors.ts';
 import { SHORT_KEEP_MS } from '../../../core/kit/memory-budget.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { checkMovable, shrinksOnlyByCopy } from '../../compat/events/old-stores.ts';
 import { nodeFileSystem } from '../../kit/files/file-system.ts';
 import { spaceAt } from '../../kit/free-space.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { threadBudget } from '../../kit/thread-memory.ts';
 import type { Engine } from './disk-store.ts';
+import { checkMovable, shrinksOnlyByCopy } from './old-stores.ts';
 import { connect, resultCodeOf, type Statement } from './sqlite-connection.ts';
 
 /** The store is open already, in this process or in another. */

@@ -6,10 +6,10 @@ import type { NameProblem } from '../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../core/events/plan/pools.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
-import type { StoredCopy } from '../../compat/pipelines/merged-topic.ts';
 import type { CheckedConfig } from '../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../base/config/pipeline-config.ts';
 import type { PoolFeederAccess } from '../streams/feeders/host.ts';
+import type { StoredCopy } from '../streams/inputs/old-merged-topic.ts';
 import type { Pipeline } from './pipeline.ts';
 
 export interface CatalogAccess {
@@ -17,8 +17,6 @@ export interface CatalogAccess {
   withStoredNames(config: Config, origin: string): Promise<Config>;
   /** Compares the configuration with what is stored. Changes nothing. */
   check(config: Config, occasion: 'start' | 'reload'): Promise<Admission>;
-  /** @internal Takes the data of these pipelines to today's format. @throws ConfigError, before it changes anything */
-  upgrade?(config: Config, checked: CheckedConfig, origin: string, hooks: HookTable): Promise<void>;
   /** Where events for this topic go. That is another topic if this one was renamed with its pipeline. */
   currentTopic(topic: string): string;
   /** The topics on Kafka that pipelines have which the configuration lacks. */
@@ -29,7 +27,16 @@ export interface CatalogAccess {
   readonly pools?: PoolAccess | undefined;
 }
 
-/** Brings the stored data of definitions into today's form (runtime/compat/streams). */
+/** Takes the data of these pipelines to today's format. @throws ConfigError, before it changes anything */
+export type UpgradeData = (wanted: {
+  readonly config: Config;
+  readonly checked: CheckedConfig;
+  readonly hooks: HookTable;
+  /** The configuration's name in a refusal. */
+  readonly origin: string;
+}) => Promise<void>;
+
+/** Brings the stored data of definitions into today's form (runtime/app/services/upgrade). */
 export interface Converter {
   /** Call it before the stages are created. It notes in `services.conversions` which pipelines have to wait, and writes nothing. */
   check(config: CheckedConfig): Promise<void>;

@@ -5,11 +5,11 @@
 
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { unfenced, withFences } from '../../compat/pipelines/fenced-rounds.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
 import { retry } from '../../kit/retry.ts';
+import { unfenced, withFences } from './fenced-rounds.ts';
 
 export const ROUNDS_PATH = '/threadkeeper/reprocessed';
 

@@ -40,7 +40,13 @@ import { type AskOthers, Feeders } from '../streams/feeders/feeders.ts';
 import { Merges } from '../streams/feeders/merges.ts';
 import { Advances } from './advances.ts';
 import { attributeHints } from './attribute-hints.ts';
-import { type CatalogAccess, type Converter, NO_CATALOG, type PendingConversion } from './catalog-access.ts';
+import {
+  type CatalogAccess,
+  type Converter,
+  NO_CATALOG,
+  type PendingConversion,
+  type UpgradeData,
+} from './catalog-access.ts';
 import { hasCalls } from './end-pipelines.ts';
 import type { PipelineServices } from './make-pipeline.ts';
 import { openOwnTopic } from './open-topics.ts';
@@ -82,6 +88,8 @@ export interface RunningOptions {
   readonly seams?: Seams;
   /** Default: nothing was stored before. */
   readonly catalog?: CatalogAccess;
+  /** @internal Called for each configuration, before its topics open. Default: nothing was stored before. */
+  readonly upgrade?: UpgradeData;
   /** @internal Called for the first configuration with a definition. Default: nothing was stored before. */
   readonly converterOf?: (running: RunningPipelines) => Promise<Converter>;
   /** This process's names among the processes that share the configuration. Default: not shared. */
@@ -99,6 +107,7 @@ export interface RunningOptions {
 export class RunningPipelines {
   readonly loader: PluginLoader;
   readonly catalog: CatalogAccess;
+  readonly upgrade: UpgradeData | undefined;
   readonly origin: string;
   readonly wrapHandler: WrapHandler | undefined;
   readonly services: PipelineServices;
@@ -145,6 +154,7 @@ export class RunningPipelines {
     this.#askOthers = options.askOthers ?? null;
     this.#converterOf = options.converterOf;
     this.catalog = options.catalog ?? NO_CATALOG;
+    this.upgrade = options.upgrade;
     this.origin = options.origin ?? 'configuration';
     this.wrapHandler = options.wrapHandler;
     this.lock = new PipelineLock((text) => seams.log.info(text));

@@ -6,7 +6,7 @@ import { assert, suite } from '../../support/suite.ts';
 const rules = suite('support/import-rules');
 
 const good = [
-  'runtime/app/start/start.ts ../../compat/events/data-format.ts',
+  'runtime/app/start/start.ts ../../../core/compat/old-records.ts',
   'plugins/job/load.ts ../compat/job/old-runs.ts',
   'core/ensemble/jute/txn.ts ../../kit/zxid.ts',
   'core/ensemble/zab/peer.ts ../jute/quorum.ts',
@@ -31,8 +31,7 @@ const good = [
 ];
 
 const bad = [
-  'runtime/events/topics/event-log.ts ../../compat/app/status.ts',
-  'runtime/compat/events/data-format.ts ../../app/index.ts',
+  'runtime/app/services/catalog/leftovers.ts ../upgrade/upgrade.ts',
   'core/kit/zxid.ts ../compat/old-records.ts',
   'plugins/handlers/log.ts ../compat/job/old-runs.ts',
   'core/kit/zxid.ts ../ensemble/tree/data-tree.ts',

@@ -16,11 +16,11 @@ import {
   retryOfKey,
   selectionToCancel,
 } from '../../../../plugins/runs/selected.ts';
-import { countUnlabeled, labelRuns } from '../../../compat/app/unlabeled-runs.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page } from '../../calls/operations/table.ts';
 import { type ListedRun, OperatorRuns } from './listed-runs.ts';
+import { countUnlabeled, labelRuns } from './old-runs.ts';
 import { FILTER } from './run-search.ts';
 
 export interface RunCounts {

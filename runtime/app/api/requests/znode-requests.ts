@@ -13,11 +13,11 @@ import { baseName } from '../../../../core/kit/path.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { childOf } from '../../../client/requests/path.ts';
 import type { PastView } from '../../../client/watches/past.ts';
-import { shownZnodeData } from '../../../compat/app/old-history.ts';
 import type { ValueWriter } from '../../../events/shared/values/value-writer.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { count } from '../../calls/operations/param-fields.ts';
+import { shownZnodeData } from '../../config/live/old-history.ts';
 import { JSON_SHAPES, type JsonObject, readPermissions } from './json-shapes.ts';
 
 const PAGE_MAX = 500;

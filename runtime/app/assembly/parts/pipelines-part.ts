@@ -128,8 +128,9 @@ export class PipelinesPart implements Part {
   async #startPipelines({ loaded, options, apps }: PartStart): Promise<Pipelines> {
     const { ensemble, role, topics, processes, ports } = this.#uses;
     const { config } = role;
-    const [{ startPipelines }, { clientTree }] = await Promise.all([
+    const [{ startPipelines }, { upgradesOf }, { clientTree }] = await Promise.all([
       import('../../../pipelines/pipelines.ts'),
+      import('../../services/upgrade/upgrades.ts'),
       import('../../../events/shared/tree-access/client-tree.ts'),
       // A stop needs this module; loading it then could fail for lack of file descriptors.
       import('../../../kit/bus/control.ts'),
@@ -140,7 +141,7 @@ export class PipelinesPart implements Part {
       config,
       apps,
       catalog,
-      converterOf: (running) => catalog.converterOf(running, () => processes.membership?.update()),
+      ...upgradesOf(catalog, processes.membership, this.#context.signal),
       directory: loaded.directory,
       storeDirectory: storeDirectoryOf(config.ensemble),
       ...(loaded.file !== null && { origin: loaded.file }),
@@ -239,7 +240,6 @@ export class PipelinesPart implements Part {
 
 function othersOf(membership: Processes, processes: ProcessesPart): OtherProcesses {
   return {
-    ownId: membership.names.neighbours.ownId,
     onGone: membership.names.neighbours.onGone,
     feeders: async () => (await processes.all?.feeders()) ?? { feeders: [], described: [] },
     async redrive(names, redrive) {

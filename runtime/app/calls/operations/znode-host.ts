@@ -10,9 +10,9 @@ import type { Stat } from '../../../../core/ensemble/index.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { InvalidZnode, ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';
-import { shownZnodeData } from '../../../compat/app/old-history.ts';
 import { describeInvalid } from '../../../events/shared/znode-values.ts';
 import { map, type Observable } from '../../../kit/rxjs.ts';
+import { shownZnodeData } from '../../config/live/old-history.ts';
 
 /** Beyond this number, `status` no longer shows the oldest report. */
 const REPORTS_MAX = 1000;

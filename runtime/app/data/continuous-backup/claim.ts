@@ -3,10 +3,10 @@
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { hasCounted, historyIn, NO_OLD_CLAIM, type OldClaim } from '../../../compat/app/old-backups.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../../kit/files/file-system.ts';
 import { FORMAT_VERSION } from './moments.ts';
+import { hasCounted, historyIn, NO_OLD_CLAIM, type OldClaim } from './old-backups.ts';
 
 export const CLAIM_FILE = 'threadkeeper.continuous';
 

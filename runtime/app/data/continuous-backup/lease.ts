@@ -8,13 +8,13 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { currentHeadFields, oldClaimAfter, oldLocationOf } from '../../../compat/app/old-backups.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { BackupError } from '../directory/folder.ts';
 import { type ClockReading, readClock, type TakenAt } from './backup-clock.ts';
 import { type Claim, descendsFrom, heldFor, withSent, writeClaim } from './claim.ts';
 import { type Location, SILENCE_MS_MAX, STALL_MS, type StoredHead, UnreachableError } from './location.ts';
 import { FORMAT_VERSION, isMomentName, timeOf } from './moments.ts';
+import { currentHeadFields, oldClaimAfter, oldLocationOf } from './old-backups.ts';
 
 /** How long a released lease stays with its directory, so that a spare machine does not take over in the middle of a restart. */
 const RELEASED_MS = 5000;

@@ -11,9 +11,9 @@
 
 import { createHash } from 'node:crypto';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { currentOrder } from '../../../compat/app/old-files.ts';
 import type { PartitionEnd } from '../backup/moment.ts';
 import { BackupError, isInside } from '../directory/folder.ts';
+import { currentOrder } from '../directory/old-files.ts';
 import type { Location } from './location.ts';
 
 export const FORMAT_VERSION = 6;

@@ -10,7 +10,6 @@
 import fs from 'node:fs';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
-import { dateMoments } from '../../../compat/app/old-backups.ts';
 import type { BackupSettings } from '../../../ensemble/settings.ts';
 import { machineMs, monotonicMs } from '../../../kit/clock.ts';
 import { systemCodeOf } from '../../../kit/files/storage-errors.ts';
@@ -48,6 +47,7 @@ import {
   sizeOfFile,
   timeOf,
 } from './moments.ts';
+import { dateMoments } from './old-backups.ts';
 import { offsetsOf } from './restore.ts';
 
 /** A longer tail becomes a block. */

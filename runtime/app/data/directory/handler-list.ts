@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import type { DeclaredSecrets } from '../../../../core/events/plan/declared-secrets.ts';
 import type { PipelineOutline } from '../../../../core/events/plan/outline.ts';
 import { type Field, flag, list, object, optional, record, text } from '../../../../core/kit/fields.ts';
-import { pluginsIfListed } from '../../../compat/app/old-files.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
 import { JOIN_FOLDER } from './data-directories.ts';
+import { pluginsIfListed } from './old-files.ts';
 
 const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
 const PLUGINS_FILE = join(JOIN_FOLDER, 'plugins.json');

@@ -17,8 +17,6 @@ import type { StoredTopics } from './stored-topics.ts';
 
 /** The processes that share the ensemble. */
 export interface OtherProcesses {
-  /** The id of this process. */
-  readonly ownId: string;
   onGone(listener: () => void): void;
   feeders(): Promise<DescribedFeeders>;
   /** Asks a process that runs the pipeline under one of these names. */

@@ -7,9 +7,9 @@ import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-z
 import { type Report, readSetting } from '../../../../core/kit/config-problems.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { flag, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
-import { isGuardName, withRealNames } from '../../../compat/app/guarded-names.ts';
-import { fromHistory } from '../../../compat/app/old-history.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import { fromHistory } from '../../config/live/old-history.ts';
+import { isGuardName, withRealNames } from './old-guards.ts';
 
 export const CATALOG_PATH = '/threadkeeper/catalog';
 /** How many znodes one request reads, or one transaction writes. */

@@ -33,11 +33,8 @@ import {
   type ForgottenReplier,
   withForgotten,
 } from '../../../../core/events/task-requests/forgotten.ts';
-import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
-import { pipelinesIn } from '../../../compat/app/old-history.ts';
-import { oldKeepNamesOf } from '../../../compat/app/older-comparison.ts';
 import { changeMoves } from '../../../events/moves.ts';
 import { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { type Seams, seamsWith } from '../../../events/shared/seams.ts';
@@ -45,19 +42,13 @@ import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
-import type { CheckedConfig } from '../../../pipelines/base/config/check-pipelines.ts';
 import { type Config, withStoredNames } from '../../../pipelines/base/config/pipeline-config.ts';
-import {
-  ADMITTED,
-  type Admission,
-  type CatalogAccess,
-  type Converter,
-} from '../../../pipelines/lifecycle/catalog-access.ts';
+import { ADMITTED, type Admission, type CatalogAccess } from '../../../pipelines/lifecycle/catalog-access.ts';
 import { Pauses } from '../../../pipelines/lifecycle/pauses.ts';
-import type { RunningPipelines } from '../../../pipelines/lifecycle/running-pipelines.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { type ConfigSections, isEntryOf } from '../../config/live/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../../config/live/config-history.ts';
+import { pipelinesIn } from '../../config/live/old-history.ts';
 import { storeDirectoryOf } from '../../data/directory/data-directories.ts';
 import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
 import { absentTopicsOnKafka } from './absent-pipelines.ts';
@@ -66,12 +57,12 @@ import { AppPipelines, type OtherProcesses, readPoolFacts } from './app-pipeline
 import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
+import { oldKeepNamesOf } from './old-keep-names.ts';
 import { readPartitionCounts } from './partition-counts.ts';
 import { RenamedTopics } from './renamed-topics.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
 import { UnreadOnKafka } from './unread-on-kafka.ts';
 import { UnreadTopics } from './unread-topics.ts';
-import { upgradeData } from './upgrade/upgrade.ts';
 import { WaitingWork } from './waiting-work.ts';
 
 /** How long a start or a reload waits for Kafka to say what one pipeline has left. */
@@ -91,6 +82,12 @@ interface CatalogOptions extends Omit<StoredTopicsOptions, 'kafkaFor' | 'seams'>
   readonly log: Log;
   /** Whether consumers are reading a topic of the event log in this group. */
   readonly hasMembers: (group: string, topic: string) => boolean;
+}
+
+export interface StoredData {
+  readonly znodes: EventZnodes;
+  readonly topics: () => Promise<StoredTopics>;
+  readonly seams: Seams;
 }
 
 /** What `events forget` deletes. */
@@ -236,17 +233,14 @@ export class PipelineCatalog implements CatalogAccess {
     return entry?.place == null ? [] : await readOpenLetters(topics, entry, entry.place);
   }
 
-  /** @param onConverted  a pipeline that has waited for its conversion runs now */
-  async converterOf(running: RunningPipelines, onConverted: () => void): Promise<Converter> {
-    const { DefinitionConverter } = await import('../../../compat/streams/converter.ts');
+  /** The way to the stored data of this configuration. Its calls wait until the signal aborts. */
+  dataOf(config: Config, signal: AbortSignal): StoredData {
     const { znodes, seams } = this.#options;
-    const { draining } = running.services;
-    const topics = () => this.#topics(running.config, draining);
-    return new DefinitionConverter(running, { znodes: new EventZnodes(znodes, seams, draining), topics, onConverted });
+    return { znodes: new EventZnodes(znodes, seams, signal), topics: () => this.#topics(config, signal), seams };
   }
 
   async storedCopy({ topic, storedName, propagator }: Config['pipelines'][number]) {
-    const { storedCopyOf } = await import('../../../compat/app/merged-copy.ts');
+    const { storedCopyOf } = await import('./old-merged-copy.ts');
     const topics = await this.#topics(this.#config, this.#closing.signal);
     return storedCopyOf(topics, { topic, propagator: propagator.use }, storedName);
   }
@@ -268,7 +262,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   async check(config: Config, occasion: 'start' | 'reload'): Promise<Admission> {
-    if (occasion === 'start' && (await this.#isExempt(config)))
+    if (occasion === 'start' && (await this.isExempt(config)))
       return { ...ADMITTED, record: () => this.#followStoredRenames() };
     const wanted = wantedBy(config);
     const compare = () => this.#compare(wanted, config, occasion === 'reload' ? this.#ownPool : []);
@@ -288,15 +282,6 @@ export class PipelineCatalog implements CatalogAccess {
     const { refused, warned } = judge(mismatches, isEarlier ? { strict: false } : config);
     const added = first.changes.flatMap(({ before, after }) => (before === null ? after.storedName : []));
     return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), added, record };
-  }
-
-  async upgrade(config: Config, checked: CheckedConfig, origin: string, hooks: HookTable): Promise<void> {
-    if (await this.#isExempt(config)) return;
-    const { seams, signal, others } = this.#options;
-    const topics = () => this.#topics(config, signal);
-    const wait = (ms: number) => seams.clock.wait(ms, signal);
-    const host = { znodes: this.#znodes, topics, log: seams.log, ownId: others?.ownId, wait };
-    await upgradeData({ ...host, config, checked, hooks, origin });
   }
 
   async #followRenames(entries: readonly CatalogEntry[]): Promise<void> {
@@ -458,7 +443,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   /** Whether the configuration says nothing about which pipelines exist. */
-  async #isExempt(config: Config): Promise<boolean> {
+  async isExempt(config: Config): Promise<boolean> {
     if (!this.#options.wantsPipelines) return true;
     // A plain ensemble must start even if other clients have closed our znodes to it.
     return config.pipelines.length === 0 && !(await readCatalog(this.#znodes).then(Boolean, () => false));

@@ -2,7 +2,6 @@
 
 import { judge, refusalOf } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
-import { currentComparison } from '../../../compat/app/older-comparison.ts';
 import { checkDataDirectory } from '../../../ensemble/files.ts';
 import { ensemblePorts, readSecurity } from '../../../ensemble/settings.ts';
 import { pipelineSeams } from '../../../events/shared/seams.ts';
@@ -17,6 +16,7 @@ import { type HttpLink, RuntimeConnectionError } from '../../calls/link/http-lin
 import type { LoadedConfig } from '../../config/load.ts';
 import { placesOf } from '../../data/directory/data-directories.ts';
 import { type Comparison, wantedBy } from '../../services/catalog/comparison.ts';
+import { withoutConverted } from '../../services/catalog/old-keep-names.ts';
 import { partitionProblems } from '../../services/catalog/partition-counts.ts';
 
 /** Each takes about 10 MiB, in every guest. */
@@ -34,7 +34,7 @@ export async function checkPlugins({ config, directory, file }: LoadedConfig, lo
 export async function checkAgainstOwner({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
   const body = JSON.stringify({ pipelines: wantedBy(config) });
   const found = await link.call<Comparison>('config.compare', body, { signal });
-  const { problems, mismatches, partitionCounts } = currentComparison(found, config);
+  const { problems, mismatches, partitionCounts } = withoutConverted(found, config);
   const refused = judge(mismatches, config).refused.map(refusalOf);
   const all = [...problems, ...partitionProblems(config, partitionCounts), ...refused].map((problem) => ({
     origin: file ?? 'configuration',
@@ -138,6 +138,7 @@ export async function loadOwnerCode(): Promise<void> {
     import('../../data/directory/local-topics.ts'),
     import('../../assembly/parts/runtime-parts.ts'),
     import('../../services/catalog/pipeline-catalog.ts'),
+    import('../../services/upgrade/upgrades.ts'),
     import('../../config/live/live-config.ts'),
     import('../../services/move/topic-places.ts'),
     import('../../api/page-server/dashboard.ts'),

@@ -4,11 +4,11 @@
  */
 
 import { canonicalJson, parseJsonConfig } from '../../../../core/kit/json-text.ts';
-import { withoutLength } from '../../../compat/events/format-4.ts';
 import { jsonIn } from '../../shared/znodes.ts';
 import { asJavaPrints, unescapeNames } from './avro-names.ts';
 import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
 import { fromAvro, toAvro } from './avro-values.ts';
+import { withoutLength } from './old-records.ts';
 import { OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
 
 /** What a reader of each kind accepts besides its own. */

@@ -10,7 +10,7 @@ import { readMessagePath, writeMessagePath } from '../../../../core/events/regis
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { oldNestingOf } from '../../../compat/events/format-4-protobuf.ts';
+import { oldNestingOf } from './old-protobuf.ts';
 import { type Dependency, OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
 import { messagesIn, protobufProblems, withNested } from './protobuf-compatibility.ts';
 import { describeFile, normalizeFile, serializeFile } from './protobuf-descriptor.ts';

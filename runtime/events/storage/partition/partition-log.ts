@@ -32,12 +32,12 @@ import type { OffsetRange } from '../../../../core/events/records/offset-ranges.
 import { encodeMarker, type TransactionMarker } from '../../../../core/events/records/transaction-marker.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { isError } from '../../../../core/kit/errors.ts';
-import { convertPartition } from '../../../compat/events/version-1/conversion.ts';
 import type { FileSystem } from '../../../kit/files/file-system.ts';
 import { StorageError } from '../../../kit/files/storage-errors.ts';
 import { compressBatch, decompress } from '../records/batch-compression.ts';
 import { DiskFullError, OffsetOutOfRangeError, RefusedBatchError, writeError } from '../segments/errors.ts';
 import type { ReadMemory } from '../segments/read-memory.ts';
+import { convertPartition } from '../version-1/conversion.ts';
 import { Cleaner, type CleanReport } from './cleaner.ts';
 import type { ErasedRecords, EraseSelection } from './erase-pass.ts';
 import { GroupSync, type UnsyncedPiece } from './group-sync.ts';

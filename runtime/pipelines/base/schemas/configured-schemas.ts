@@ -18,10 +18,10 @@ import {
   versionsOf,
 } from '../../../../core/events/registry/registry-state.ts';
 import type { Compatibility } from '../../../../core/events/schemas/schema-compatibility.ts';
-import { type Apply, moveEarlierVersions } from '../../../compat/pipelines/old-schemas.ts';
 import type { ParsedSchema } from '../../../events/registry/formats/parsed-schema.ts';
 import { candidateOf, parsedOf, problemsOf, registryIn } from '../../../events/registry/schema-registry.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
+import { type Apply, moveEarlierVersions } from './old-schemas.ts';
 
 const LEVEL_OF = { none: 'NONE', backward: 'BACKWARD', forward: 'FORWARD', full: 'FULL' } as const;
 

@@ -12,7 +12,7 @@ import { isForwarded, isTombstone } from '../../../../core/events/envelope/forwa
 import { recordToWrite, withDecodedData } from '../../../../core/events/envelope/passed-record.ts';
 import { readFrame, writeFrame } from '../../../../core/events/registry/wire-format.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { decode, looksLikeFormat4, marked } from '../../../compat/events/format-4.ts';
+import { decode, looksLikeFormat4, marked } from '../../../events/registry/formats/old-records.ts';
 import type { ParsedSchema } from '../../../events/registry/formats/parsed-schema.ts';
 import { isFinal, type SchemaCache } from '../../../events/registry/schema-cache.ts';
 import type { Seams } from '../../../events/shared/seams.ts';

@@ -111,7 +111,7 @@ export class Reload {
       await this.#stopOld(replacements);
       // Only now is it certain what the old stages leave.
       const admission = admitted(await catalog.check(wanted, 'reload'), origin);
-      await catalog.upgrade?.(wanted, checked, origin, services.hooks);
+      await this.#running.upgrade?.({ config: wanted, checked, origin, hooks: services.hooks });
       await this.#changeTopics(todo.steps, checked);
       await openTopics(checked, services, this.#opened);
       await this.#running.checkConversions(checked);

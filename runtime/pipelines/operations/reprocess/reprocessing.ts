@@ -13,12 +13,12 @@ import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/
 import { FIRST_ROUND, roundAfter } from '../../../../core/events/reprocess/round.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { withFences } from '../../../compat/pipelines/fenced-rounds.ts';
 import { commitOnce, updateJson } from '../../../events/shared/znodes.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { retry } from '../../../kit/retry.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import { withFences } from '../../lifecycle/fenced-rounds.ts';
 import { joinGroup, makeStages } from '../../lifecycle/make-pipeline.ts';
 import { ROUNDS_PATH, roundsIn, type StoredRounds } from '../../lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';

@@ -1,12 +1,12 @@
 /** Finds out how far a reader or a merge has come, in whichever process or pool it runs. core/events/time judges what it finds. */
 
+import { unlessBehind } from '../../../../core/compat/merged-copies.ts';
 import { mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { Condition, FeederFacts } from '../../../../core/events/time/feeder-verdict.ts';
 import type { Route } from '../../../../core/events/time/survey.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
-import { unlessBehind } from '../../../compat/pipelines/merged-topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { ENDLESS, type Extents, type FeederReport, type FeederRequest, type RouteReport } from './feeder-reports.ts';
 import type { Feeders } from './feeders.ts';

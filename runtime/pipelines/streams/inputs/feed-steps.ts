@@ -6,7 +6,6 @@ import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
-import { type CopyServices, drainCopy, withCopy } from '../../../compat/pipelines/merged-topic.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { GeneratorLease } from '../../base/config/sharing.ts';
@@ -16,6 +15,7 @@ import { ExpiringInputs } from './expiring-inputs.ts';
 import { findFirstPosition } from './first-position.ts';
 import type { InputReader, Reading } from './input-reader.ts';
 import type { InputsTopic } from './inputs-topic.ts';
+import { type CopyServices, drainCopy, withCopy } from './old-merged-topic.ts';
 import { type FoundPosition, hasPosition, readCheckpointOf } from './stored-position.ts';
 
 /** A start does not wait longer for the brokers, or for the read of a large state. */

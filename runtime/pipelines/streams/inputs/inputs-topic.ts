@@ -15,7 +15,6 @@ import type { Propagator } from '../../../../core/hooks/steps.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import type { GroupMove } from '../../../../core/hooks/topic-rewind.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { skippingCopy } from '../../../compat/pipelines/merged-topic.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
@@ -26,6 +25,7 @@ import { checkpointPath } from '../../event-path/source/checkpoint.ts';
 import type { Feeders } from '../feeders/feeders.ts';
 import { INPUTS_ID, InputReader } from './input-reader.ts';
 import { joinListedGroup } from './listed-position.ts';
+import { skippingCopy } from './old-merged-topic.ts';
 import { changePosition, type FoundPosition, type PositionPlace, readCheckpointOf } from './stored-position.ts';
 
 interface InputServices {
