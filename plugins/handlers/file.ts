@@ -13,10 +13,12 @@ import { type FileHandle, mkdir, open, rename, rm, stat } from 'node:fs/promises
 import { dirname, resolve } from 'node:path';
 import {
   type Clock,
+  type CloudEvent,
   defineHandler,
   fields,
   hasCode,
   isError,
+  NonRetryableError,
   number,
   optional,
   partOf,
@@ -27,7 +29,7 @@ import {
 const options = fields({
   /** Path of the file, relative to the configuration file. Its directory is created if necessary. */
   file: text(),
-  /** Part of the event to write. By default, the whole event. An absent part is written as `null`, with one warning. */
+  /** Part of the event to write. By default, the whole event. An event that has data, but not this part, becomes a dead letter. */
   part: optional(text()),
   /** Size at which the file is rotated. */
   bytesMax: number({ min: 1, whole: true, otherwise: 64 * 1024 * 1024 }),
@@ -46,17 +48,11 @@ const TEMPORARY = new Set<unknown>(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ERO
 export default defineHandler({
   name: 'file',
   options,
-  create({ file, part, ...rules }, { directory, clock, log }) {
+  create({ file, part, ...rules }, { directory, clock }) {
     const output = new RotatingFile(resolve(directory, file), rules, clock);
-    let hasWarned = false;
     return {
       async handleBatch(events) {
-        const values: readonly unknown[] = part === null ? events : events.map((event) => partOf(event, part));
-        if (!hasWarned && values.includes(undefined)) {
-          hasWarned = true;
-          log.warn(`file: an event has no ${part}; such events are written as null`);
-        }
-        const lines = values.map((value) => `${JSON.stringify(value ?? null)}\n`);
+        const lines = events.map((event) => `${JSON.stringify(part === null ? event : partToWrite(event, part))}\n`);
         await output.append(Buffer.from(lines.join(''))).catch((cause: unknown) => {
           if (!(isError(cause) && 'code' in cause && TEMPORARY.has(cause.code))) throw cause;
           throw new UnavailableError(`${file}: ${cause.message}`, { cause });
@@ -67,6 +63,13 @@ export default defineHandler({
     };
   },
 });
+
+/** @throws NonRetryableError if the line would lose the event's data */
+function partToWrite(event: CloudEvent, part: string): unknown {
+  const value = partOf(event, part);
+  if (value !== undefined || (event.data ?? event.data_base64) === undefined) return value ?? null;
+  throw new NonRetryableError(`event ${event.id} has no ${part} to write`);
+}
 
 const NEWLINE = 0x0a;
 

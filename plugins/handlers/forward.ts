@@ -4,7 +4,8 @@
  *     { "use": "forward", "options": { "topic": "shipments", "type": "shipped" } }
  *
  * Between `log` topics, forwarding is exactly once: the new event and the offset are committed in one transaction. A
- * [record](reference/kafka.md#forwarded-records) keeps its key, value and headers, unless the options change them.
+ * [record](reference/kafka.md#forwarded-records) keeps its key, value and headers, unless the options change them. An event that has data,
+ * but lacks the part that `key` or `data` names, becomes a dead letter. One without data, such as a tombstone, is forwarded.
  */
 
 import {
@@ -13,6 +14,7 @@ import {
   type EventInit,
   fields,
   keyAt,
+  NonRetryableError,
   optional,
   partOf,
   text,
@@ -42,11 +44,16 @@ export default defineHandler({
 /** The spread also copies the record that the event was read from. */
 function forwarded(event: CloudEvent, { type, key, data }: Omit<Options, 'topic'>): EventInit {
   const keyValue = key === null ? null : keyAt(event, key);
+  const value = data === null ? undefined : partOf(event, data);
+  const lacking = (keyValue === null ? key : null) ?? (value === undefined ? data : null);
+  // It would lose its data, or keep a key that means something else.
+  if (lacking !== null && (event.data ?? event.data_base64) !== undefined)
+    throw new NonRetryableError(`event ${event.id} has no ${lacking} to forward`);
   return {
     ...event,
     ...(type === null ? {} : { type }),
     ...(data === null || event.data_base64 === undefined ? {} : { data_base64: undefined, datacontenttype: undefined }),
-    ...(data === null ? {} : { data: partOf(event, data) }),
+    ...(data === null ? {} : { data: value }),
     ...(keyValue === null ? {} : { partitionkey: keyValue }),
   };
 }

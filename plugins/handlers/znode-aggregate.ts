@@ -24,7 +24,7 @@
  * `<root>/total` covers all events, and `<root>/<folder>/<group>` those of a group:
  * `{"count":3,"sum":6.3,"mean":2.1,"min":1.2,"max":3.1,"last":"…"}`, where `last` is the time of the last event handled. An event whose value
  * is missing (absent, `null`, an empty string, `NA`) counts in `count` and in `missing`, and is left out of the rest, as in SQL. Any other
- * value that is not a number fails the event. An event that lacks a group's part is left out of that group only.
+ * value that is not a number fails the event, also in a group with `floor`. An event that lacks a group's part is left out of that group only.
  */
 
 import {
@@ -151,8 +151,12 @@ function groupOf(
       ? null
       : new Date(localTime(Date.parse(event.time))).toISOString().slice(0, TIME_PREFIX[every]);
   }
-  const value = by === null ? undefined : partOf(event, by);
-  if (floor !== null) return typeof value === 'number' ? String(floorTo(value, floor)) : null;
+  if (by === null) return null;
+  if (floor !== null) {
+    const amount = numberAt(event, by);
+    return amount === null ? null : String(floorTo(amount, floor));
+  }
+  const value = partOf(event, by);
   if (value === undefined || value === null || typeof value === 'object') return null;
   const whole = String(value);
   const cut = after === null ? -1 : whole.lastIndexOf(after);

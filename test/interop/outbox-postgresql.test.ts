@@ -153,11 +153,11 @@ t('a bad row is a dead letter, and large ids, integer keys and timestamps read r
 });
 
 /** Runs until the table has only `staying` rows. */
-async function carry(table: string, sql: string, staying = 0) {
+async function carry(table: string, sql: string, staying = 0, more: object = {}) {
   await database.query(sql);
   const events: CloudEvent[] = [];
   const lines: string[] = [];
-  const config = configOf({ handler: (event: CloudEvent) => void events.push(event) }, table);
+  const config = configOf({ handler: (event: CloudEvent) => void events.push(event) }, table, more);
   runtime = await start({ config, log: (_, text) => void lines.push(text) });
   await eventually(async () => (await database.query(`SELECT 1 FROM ${table}`)).length <= staying, POLLING);
   await runtime.pipelines.drain('shop');
@@ -165,16 +165,33 @@ async function carry(table: string, sql: string, staying = 0) {
   return { events, letters, count: (text: RegExp) => lines.filter((line) => text.test(line)).length };
 }
 
-t("Prisma's table is read with its 64-bit numbers and its times in UTC, and each doubt gets one warning", async () => {
-  process.env.TZ = 'Asia/Tokyo';
-  const { events, count } = await carry(
-    '"Outbox"',
-    `CREATE TABLE "Outbox" ("id" TEXT PRIMARY KEY, "eventType" TEXT, "partitionKey" TEXT, "payload" JSONB, "notBefore" TIMESTAMP(3), "createdAt" TIMESTAMP(3));
-    INSERT INTO "Outbox" SELECT gen_random_uuid(), 'placed', 'ada', '{"n": 9007199254740993}', '2001-01-01 12:00', now() FROM generate_series(1, 250)`,
-  ).finally(() => delete process.env.TZ);
-  const seen = events.map(({ type, partitionkey, data, notbefore }) => [type, partitionkey, data, notbefore]);
-  assert.equal(seen, Array(250).fill(['placed', 'ada', { n: '9007199254740993' }, '2001-01-01T12:00:00Z']));
-  assert.equal([count(/column createdAt/), count(/ids without an order/), count(/has the column/)], [1, 1, 1]);
+t(
+  "Prisma's table is read with its 64-bit numbers and its times in UTC, and all its columns, in the order that you name",
+  async () => {
+    process.env.TZ = 'Asia/Tokyo';
+    const { events, count } = await carry(
+      '"Outbox"',
+      `CREATE TABLE "Outbox" ("id" TEXT PRIMARY KEY, "eventType" TEXT, "partitionKey" TEXT, "payload" JSONB, "notBefore" TIMESTAMP(3), "createdAt" TIMESTAMP(3));
+    INSERT INTO "Outbox" SELECT gen_random_uuid(), 'placed', 'ada', '{"n": 9007199254740993}', '2001-01-01 12:00', '2002-01-01'::timestamp + n * interval '1 s' FROM generate_series(1, 250) n`,
+      0,
+      { orderColumn: '"createdAt"' },
+    ).finally(() => delete process.env.TZ);
+    const seen = events.map(({ type, partitionkey, data, notbefore }) => [type, partitionkey, data, notbefore]);
+    assert.equal(seen, Array(250).fill(['placed', 'ada', { n: '9007199254740993' }, '2001-01-01T12:00:00Z']));
+    const created = events.map(({ columns }) => JSON.parse(String(columns)).createdAt);
+    assert.equal([created[0], new Set(created).size, count(/^\[shop/)], ['2002-01-01 00:00:01', 250, 0]);
+    assert.equal(created, created.toSorted());
+  },
+);
+
+t('rows with keys and random ids wait until orderColumn is set', async () => {
+  await database.query(`ALTER TABLE outbox ALTER id TYPE text; INSERT INTO outbox VALUES ('b7', 'placed', 'ada', '1')`);
+  const refused = await relay();
+  await reports(/has ids without an order.*orderColumn/);
+  assert.equal([refused.ids, await countOf('true')], [[], 1]);
+  const { ids } = await relay({ orderColumn: 'id' });
+  await untilNone('true');
+  assert.equal(ids, ['b7']);
 });
 
 t('without a column for the data, the other columns are the data', async () => {
@@ -276,7 +293,7 @@ t('it also refuses marks that come after its first rows, and with null it sends 
   assert.equal(ids, ['2']);
 });
 
-t('a pipeline with the checkpoint of an earlier release only warns, also after a restart', async () => {
+t('a pipeline with the checkpoint of an earlier release refuses marked rows too', async () => {
   await database.query(`${ADD_SENT}; ${insert('ada', 1)}`);
   runtime = await start({ config: configOf({ generator: undefined }), log: () => undefined });
   const client = runtime.client();
@@ -284,15 +301,12 @@ t('a pipeline with the checkpoint of an earlier release only warns, also after a
   for (const path of ['/threadkeeper/pipelines', folder])
     if (!(await client.exists(path))) await client.create(path, '');
   await client.create(`${folder}/checkpoint`, '{"stored":[]}');
-  for (const id of ['1', '2']) {
-    await runtime.close();
-    await database.query(
-      `INSERT INTO outbox (id, type) VALUES (${id}, 'placed') ON CONFLICT DO NOTHING; UPDATE outbox SET "processedAt" = now()`,
-    );
-    const { ids, lines } = await relay();
-    await untilNone('true');
-    assert.equal([ids, lines.filter((line) => line.includes('has values in processedAt')).length], [[id], 1]);
-  }
+  await database.query('UPDATE outbox SET "processedAt" = now()');
+  await relay();
+  await reports(/has values in processedAt/);
+  const { ids } = await relay({ sentColumn: null });
+  await untilNone('true');
+  assert.equal(ids, ['1']);
 });
 
 t('sentColumn may be a flag or a number, also in a table that is empty at first, but no status', async () => {

@@ -18,8 +18,8 @@ const OTHER_NAMES: Readonly<Record<string, readonly string[]>> = {
 export const SECONDS_MAX = 1e11;
 
 export class Columns {
-  /** The columns that no event carries. */
-  readonly leftOut: readonly string[];
+  /** The columns that are neither an attribute nor the data. */
+  readonly others: readonly string[];
   /** By attribute. */
   readonly #attributes: ReadonlyMap<string, string>;
   /** The first of them with a value has the data. */
@@ -35,7 +35,7 @@ export class Columns {
     this.#data = spellingsOf('data', names);
     const used = ['id', this.#data[0], ...this.#attributes.values()];
     const others = names.filter((name) => !used.includes(name));
-    [this.leftOut, this.fields] = this.#data.length === 0 ? [[], others] : [others, []];
+    [this.others, this.fields] = this.#data.length === 0 ? [[], others] : [others, []];
   }
 
   /** What tells a row from another one with its id. */
@@ -44,11 +44,15 @@ export class Columns {
     return [...attributes, this.#dataOf(row)];
   }
 
+  hasKey(row: Row): boolean {
+    return plain(row[this.#attributes.get('partitionkey') ?? '']) !== null;
+  }
+
   /** With a `fault`, the event has the data as it is in the row. */
   eventOf(row: Row): { readonly event: EventInit; readonly fault: string | null } {
     const given = [...this.#attributes].filter(([, column]) => plain(row[column]) !== null);
     const attributes = given.map(([name, column]) => [name, attributeOf(name, plain(row[column]))]);
-    const event: EventInit = { ...Object.fromEntries(attributes), id: idOf(row) };
+    const event: EventInit = { ...Object.fromEntries(attributes), ...this.#othersOf(row), id: idOf(row) };
     const raw = this.#dataOf(row);
     const data = plain(raw);
     const notJson = `the data of row ${event.id} is not JSON`;
@@ -61,9 +65,12 @@ export class Columns {
     }
   }
 
-  /** For a dead letter. The other columns are one more attribute, so that it can still be redriven. */
-  withLeftOut(event: EventInit, row: Row): EventInit {
-    return this.leftOut.length === 0 ? event : { ...event, columns: JSON.stringify(valuesOf(row, this.leftOut)) };
+  /** The row is deleted, so the event must have all of it. An attribute is a string without control characters. */
+  #othersOf(row: Row): { readonly columns?: string } {
+    const filled = this.others.filter((column) => plain(row[column]) !== null);
+    if (filled.length === 0) return {};
+    const escaped = (char: string): string => `\\u00${char.charCodeAt(0).toString(16)}`;
+    return { columns: JSON.stringify(valuesOf(row, filled)).replace(/[\x7f-\x9f]/g, escaped) };
   }
 
   #dataOf(row: Row): unknown {

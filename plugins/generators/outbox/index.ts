@@ -18,12 +18,12 @@
  *
  * | column | value |
  * |---|---|
- * | `id` | the event's id. It must never repeat (in SQLite, use `AUTOINCREMENT`). Rows that are committed are read in this order, so random ids get a warning |
+ * | `id` | the event's id. It must never repeat (in SQLite, use `AUTOINCREMENT`). Rows that are committed are read in this order. With random ids, rows that have a key wait until you set `orderColumn` |
  * | `data` | JSON in a string, or an object or array in a JSON column. Without this column, the data is an object with the table's other columns |
  * | `type`, `partitionkey`, `subject`, `time`, `notbefore`, `expiresat`, `priority`, `traceparent` | the event's attributes. Only `type` is required. A time without a zone is in UTC, and a number is seconds or milliseconds since 1970 |
  *
  * Where a column is absent, other spellings count: `partition_key`, `notBefore` and the like, `event_type`, `payload` or `event_data`, and
- * `aggregate_id` for the key. Any other column is left out, with a warning.
+ * `aggregate_id` for the key. All other columns that have a value are in the attribute `columns`, as a JSON object in a string.
  *
  * **If your table keeps its rows**, and marks the sent ones in a column such as `processedAt`, name that column in `sentColumn`. The
  * generator then skips marked rows, and sets the column instead of deleting. It needs UPDATE in place of DELETE, and an index such as
@@ -35,11 +35,11 @@
  * | booleans, or 0 and 1 | NULL or false | true |
  * | seconds or milliseconds since 1970 | NULL or 0 | the time, in the same unit |
  *
- * Without that option, such rows would be sent again and deleted. So if a column that events leave out has a name like `processedAt`,
+ * Without that option, such rows would be sent again and deleted. So if a column has a name like `processedAt`,
  * `published` or `sent_on`, the generator stops at the first value in it, and `status` says why. Set `sentColumn` to that column, or to
- * `null` to send and delete all rows. A pipeline that ran before this option existed only warns.
+ * `null` to send and delete all rows.
  *
- * A row that is not a valid event becomes a dead letter, with those other columns in its attribute `columns`. If it has more than 64 KiB,
+ * A row that is not a valid event becomes a dead letter. If it has more than 64 KiB,
  * it stays in the table instead, and `status` names it. If the dead-letter topic refuses a smaller one, it stays and the generator fails.
  * If you restore a backup of Threadkeeper, the events after it are lost like any others, because their rows are gone. With
  * [`acknowledge`](backups.md#lose-nothing-that-was-acknowledged), a row stays until the backup has its event.
@@ -67,12 +67,11 @@ const RETRY_MS = 1000;
 /** A connection that a firewall has dropped never responds. */
 const TIMEOUT_MS = 30_000;
 
-const columnName: Field<string | null | undefined> = {
-  ...optional(
-    checked(text(), (column) => (COLUMN_NAME.test(column) ? null : 'a column name of letters, digits and _')),
-  ),
-  otherwise: { value: undefined },
-};
+const columnName = optional(
+  checked(text(), (column) => (COLUMN_NAME.test(column) ? null : 'a column name of letters, digits and _')),
+);
+/** Tells null from an option that is not set. */
+const columnOrNone: Field<string | null | undefined> = { ...columnName, otherwise: { value: undefined } };
 
 const options = fields({
   /** A package, or a path relative to the configuration file. */
@@ -84,7 +83,9 @@ const options = fields({
     TABLE_NAME.test(table) ? null : 'a table name of letters, digits and _, which may be in quotes',
   ),
   /** The column that marks a row as sent, in a table that keeps its rows. `null`: no such column, whatever the names suggest. */
-  sentColumn: columnName,
+  sentColumn: columnOrNone,
+  /** For a table with random ids: the column by which rows are read, such as a sequence or `created_at`. Equal values go by id. `id`: any order will do. */
+  orderColumn: columnName,
   /** Milliseconds between two reads of an empty table. */
   everyMs: number({ min: 1, max: 2 ** 31 - 1, otherwise: 250 }),
 });
@@ -93,13 +94,13 @@ export default defineGenerator({
   name: 'outbox',
   acknowledges: true,
   options,
-  async *generate({ driver, connection: settings, table, sentColumn, everyMs }, context) {
+  async *generate({ driver, connection: settings, table, sentColumn, orderColumn, everyMs }, context) {
     const open = await loadDriver(driver, context.directory);
     const connection = new Connection(
       () => open(settings),
       async () => {},
     );
-    const outbox = new OutboxTable({ table, sentColumn }, context);
+    const outbox = new OutboxTable({ table, sentColumn, orderColumn }, context);
     const hint = /^[\w.]*[A-Z]\w*$/.test(table)
       ? ' (in PostgreSQL, put a table name with capitals in double quotes)'
       : '';
@@ -113,7 +114,7 @@ export default defineGenerator({
         context.report?.(problem === null ? { state: 'ok' } : { state: 'degraded', detail: problem });
         if (receipts.length + stored.length > 0) {
           stored = receipts;
-          yield { events, checkpoint: outbox.checkpointOf(stored) };
+          yield { events, checkpoint: { stored } };
         }
         if (events.length === 0) await context.clock.wait(everyMs, context.signal);
       }

@@ -19,6 +19,8 @@ interface Settings {
   readonly table: string;
   /** Undefined: the user has not said whether the table has one. */
   readonly sentColumn: string | null | undefined;
+  /** Null: the ids must have an order. */
+  readonly orderColumn: string | null;
 }
 
 /** Their receipts must fit into a checkpoint, and their ids into a statement. */
@@ -33,27 +35,18 @@ export class OutboxTable {
   readonly #name: string;
   readonly #context: StepContext;
   readonly #sent: SentColumn | null;
-  /** What to do about rows that another relay seems to have sent. */
-  readonly #onSentRows: 'send' | 'warn' | 'refuse';
-  /** False if the pipeline began with a release that did not look for such rows. It must keep running. */
-  readonly #isStrict: boolean;
-  readonly #warned = new Set<string>();
+  readonly #settings: Settings;
   /** The rows that stay, by id. Reads pass over them for a while. */
   readonly #staying = new Map<string, { readonly fault: string; readonly atMs: number }>();
   #lastDeleted: readonly string[] = [];
+  #hasWarned = false;
 
-  constructor({ table, sentColumn }: Settings, context: StepContext) {
+  constructor(settings: Settings, context: StepContext) {
+    const { table, sentColumn } = settings;
+    this.#settings = settings;
     this.#name = table;
     this.#context = context;
     this.#sent = typeof sentColumn === 'string' ? new SentColumn(table, sentColumn) : null;
-    this.#isStrict =
-      !Array.isArray(fieldOf(context.checkpoint, 'stored')) || fieldOf(context.checkpoint, 'isStrict') === true;
-    if (sentColumn !== undefined) this.#onSentRows = 'send';
-    else this.#onSentRows = this.#isStrict ? 'refuse' : 'warn';
-  }
-
-  checkpointOf(stored: readonly Receipt[]): object {
-    return { stored, isStrict: this.#isStrict };
   }
 
   /** Why rows stay in the table, if any do. */
@@ -89,7 +82,9 @@ export class OutboxTable {
     for (const [id, { atMs }] of this.#staying) if (clock.elapsedMs() - atMs >= READ_AGAIN_MS) this.#staying.delete(id);
     const passed = [...this.#staying.keys()].slice(0, ROWS_MAX);
     const { sql, params } = this.#where(this.#select, 'NOT IN', passed);
-    return database.query({ sql: `${sql} ORDER BY id LIMIT ${Math.min(ROWS_MAX, batchSize)}`, params });
+    const { orderColumn } = this.#settings;
+    const order = orderColumn === null || orderColumn === 'id' ? 'id' : `${orderColumn}, id`;
+    return database.query({ sql: `${sql} ORDER BY ${order} LIMIT ${Math.min(ROWS_MAX, batchSize)}`, params });
   }
 
   get #select(): string {
@@ -113,51 +108,45 @@ export class OutboxTable {
     if (rows[0] === undefined) return batch;
     const columns = new Columns(rows[0], this.#sent?.name);
     this.#checkUnsent(columns, rows);
-    this.#warnOf(columns, rows.map(idOf));
+    this.#checkOrder(columns, rows);
+    this.#warnOfReuse(rows.map(idOf));
     for (const row of rows) {
       const { event, fault: unreadable } = columns.eventOf(row);
       const fault = unreadable ?? (await this.#context.faultsOf?.([event]))?.[0] ?? null;
-      const whole = fault === null ? event : columns.withLeftOut(event, row);
-      if (fault !== null && Buffer.byteLength(JSON.stringify(whole)) > LETTER_BYTES_MAX) {
+      if (fault !== null && Buffer.byteLength(JSON.stringify(event)) > LETTER_BYTES_MAX) {
         this.#staying.set(idOf(row), { fault, atMs: this.#context.clock.elapsedMs() });
         continue;
       }
-      batch.events.push(unreadable === null ? whole : new UndecodedEvent(whole, unreadable));
+      batch.events.push(unreadable === null ? event : new UndecodedEvent(event, unreadable));
       batch.receipts.push([idOf(row), digestOf(columns.contentOf(row))]);
     }
     return batch;
   }
 
-  /** A column that goes into the data may be the event's own, such as the `sentAt` of a message. @throws Error */
-  #checkUnsent({ leftOut, fields }: Columns, rows: readonly Row[]): void {
-    const column = this.#onSentRows === 'send' ? undefined : findSentColumn([...leftOut, ...fields], rows);
+  /** Such a column may also be the event's own, as the `sentAt` of a message is. Only the user knows. @throws Error */
+  #checkUnsent({ others, fields }: Columns, rows: readonly Row[]): void {
+    const column = this.#settings.sentColumn === undefined ? findSentColumn([...others, ...fields], rows) : undefined;
     if (column === undefined) return;
     const problem = `has values in ${column}, so another relay may have sent those rows`;
     const fix = `Set the option sentColumn to "${column}" to skip them, or to null to send and delete them`;
-    if (this.#onSentRows === 'refuse' && leftOut.includes(column))
-      throw new Error(`table ${this.#name} ${problem}. ${fix}`);
-    this.#warn(`${problem}, and they are sent and deleted. ${fix}`);
+    throw new Error(`table ${this.#name} ${problem}. ${fix}`);
   }
 
-  #warn(text: string): void {
-    if (!this.#warned.has(text)) this.#context.log.warn(`table ${this.#name} ${text}`);
-    this.#warned.add(text);
+  /** Events without a key have no order to lose. @throws Error */
+  #checkOrder(columns: Columns, rows: readonly Row[]): void {
+    if (this.#settings.orderColumn !== null || !rows.some((row) => columns.hasKey(row))) return;
+    const ids = rows.map(idOf);
+    if (ids.every((id, at) => ORDERED_ID.test(id) && !(Number(id) < Number(ids[at - 1])))) return;
+    const problem = "has ids without an order, so a key's events could overtake each other";
+    const fix = 'Set the option orderColumn to a column that rises with each row, or to "id" to accept any order';
+    throw new Error(`table ${this.#name} ${problem}. ${fix}`);
   }
 
-  #warnOf({ leftOut, fields }: Columns, ids: readonly string[]): void {
-    const fate = this.#sent === null ? '. It is deleted with its row' : '';
-    for (const column of leftOut)
-      this.#warn(`has the column ${column}, which events leave out${fate}: put what you need into the data`);
-    if (fields.length > 0)
-      this.#warn(`has no column data or payload, so the data is an object with ${fields.join(', ')}`);
-    if (ids.some((id, at) => !ORDERED_ID.test(id) || Number(id) < Number(ids[at - 1])))
-      this.#warn(
-        "has ids without an order, so a key's events may overtake each other: use a sequence, or UUIDs of version 7",
-      );
-    if (ids.some((id) => this.#lastDeleted.includes(id)))
-      this.#warn(
-        'uses the ids of deleted rows again, so new events can be taken for duplicates: in SQLite, use AUTOINCREMENT',
-      );
+  #warnOfReuse(ids: readonly string[]): void {
+    if (this.#hasWarned || !ids.some((id) => this.#lastDeleted.includes(id))) return;
+    this.#hasWarned = true;
+    const problem = 'uses the ids of deleted rows again, so new events can be taken for duplicates';
+    this.#context.log.warn(`table ${this.#name} ${problem}: in SQLite, use AUTOINCREMENT`);
   }
 }
 

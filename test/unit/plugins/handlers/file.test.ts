@@ -46,14 +46,12 @@ handler('appends one line of JSON for each event, in order, and creates missing 
   assert.is(text('new/out.ndjson'), '{"n":1}\n"zwei\\n"\nnull\n3\n');
 });
 
-handler('warns once of events that lack the part', async () => {
-  const bench = makeBench(directory.path);
-  const hook = await makeHandler(sink, { file: 'parts', part: 'data.total' }, bench);
-  await write(hook, { total: null });
-  assert.equal(bench.lines, []);
-  for (const data of [{}, 1]) await write(hook, data);
+handler('an event whose data lacks the part fails for good, and writes nothing', async () => {
+  const hook = await makeHandler(sink, { file: 'parts', part: 'data.total' }, makeBench(directory.path));
+  await write(hook, { total: null }, undefined);
+  await assert.rejects(write(hook, { total: 1 }, { sum: 2 }), /event 1 has no data.total to write/);
   await hook.close?.();
-  assert.equal(bench.lines, ['file: an event has no data.total; such events are written as null']);
+  assert.is(text('parts'), 'null\nnull\n');
 });
 
 handler('a full disk makes the file unavailable, and leaves no half line', async () => {

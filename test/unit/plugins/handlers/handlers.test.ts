@@ -4,6 +4,7 @@ import { recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { checkBatchResult } from '../../../../core/events/results/handler-result.ts';
 import type { Handler, Handling } from '../../../../core/hooks/steps.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
+import forward from '../../../../plugins/handlers/forward.ts';
 import log from '../../../../plugins/handlers/log.ts';
 import aggregate from '../../../../plugins/handlers/znode-aggregate.ts';
 import { foldEffects, planOps } from '../../../../runtime/pipelines/base/effects/effect-plan.ts';
@@ -90,6 +91,27 @@ handlers('numbers are rounded down without floating-point errors', async () => {
     znodes.map(({ path }) => path),
     ['/q/total', '/q/m/0.3', '/q/m/0.7', '/q/m/-0.3'],
   );
+});
+
+handlers('a group with floor fails an event whose part is no number, and does not leave it out', async () => {
+  const options = { root: '/q', groups: { m: { by: 'data.mag', floor: 1 } } };
+  const handler = await makeHandler(aggregate, options, makeBench());
+  await assert.rejects(handle(handler, [quake('4.5')]), /data.mag is "4.5", not a number/);
+  assert.equal(Object.keys(tree(await handle(handler, [quake(null)]))), ['/q/total']);
+});
+
+handlers('forward fails an event whose data lacks a part, and passes a tombstone on', async () => {
+  for (const option of ['key', 'data']) {
+    const handler = await makeHandler(forward, { topic: 'out', [option]: 'data.place' }, makeBench());
+    const send = async (event: CloudEvent) => {
+      const [delivery] = deliver([event]);
+      return delivery && JSON.parse(JSON.stringify(await handler.handle?.(event, delivery))).events[0].event;
+    };
+    assert.is((await send(quake(1, 'Lima')))[option === 'key' ? 'partitionkey' : 'data'], 'Lima');
+    await assert.rejects(send(quake(1)), /event 1 has no data.place to forward/);
+    const { data: _, ...tombstone } = { ...quake(1), partitionkey: 'a' };
+    assert.equal(await send(tombstone), tombstone);
+  }
 });
 
 handlers('a missing value counts as an event, and changes neither sum nor mean', async () => {
