@@ -101,10 +101,11 @@ class MapRecipes implements Recipes {
     const group = this.#groups.get(path) ?? new BehaviorSubject<ReadonlyMap<string, Buffer>>(new Map());
     this.#groups.set(path, group);
     const sorted = (members: [string, Buffer][]) => new Map(members.sort(([a], [b]) => (a < b ? -1 : 1)));
-    if (own !== null) group.next(sorted([...group.value, [own.id, Buffer.from(own.data)]]));
+    const updates = own?.data$.subscribe((data) => group.next(sorted([...group.value, [own.id, Buffer.from(data)]])));
     const subscription = group.subscribe(onMembers);
     await untilAborted(signal);
     subscription.unsubscribe();
+    updates?.unsubscribe();
     if (own !== null) group.next(sorted([...group.value].filter(([id]) => id !== own.id)));
   }
 

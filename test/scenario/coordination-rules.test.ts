@@ -1,6 +1,6 @@
 /** The rules of `get`, `set`, `watch`, `lock`, `leader` and `members` that need no sockets, in test topologies. */
 
-import { map } from 'rxjs';
+import { EMPTY, firstValueFrom, map, Subject } from 'rxjs';
 import { defineZnode } from '../../core/hooks/index.ts';
 import { defineJob, defineWorkflow, runsOf } from '../../plugins/workflow/index.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
@@ -44,6 +44,25 @@ for (const [kind, schema] of Object.entries({ synchronous: PAYMENT, asynchronous
     assert.equal(seen, [1, 2.5, 5, 1]);
   });
 }
+
+t('a member joins with the first value of an observable, updates in place, and leaves if that fails', async () => {
+  const topology = await open();
+  const [load$, lists, errors] = [new Subject<unknown>(), [] as string[], [] as unknown[]];
+  const ids = new Set<string>();
+  topology.members('/web').subscribe((all) => {
+    lists.push(all.map(({ data }) => data).join());
+    for (const { id } of all) ids.add(id);
+  });
+  topology.members('/web', { as: load$ }).subscribe({ error: (error) => errors.push(error) });
+  for (const load of [1, 2, new Set()]) {
+    await topology.advance(0);
+    load$.next(load);
+  }
+  await topology.advance(0);
+  assert.equal([lists, ids.size], [['', '1', '2', ''], 1]);
+  assert.match(String(errors), 'the member of /web is not JSON');
+  await assert.rejects(firstValueFrom(topology.members('/web', { as: EMPTY })), /has completed without a value/);
+});
 
 t('set refuses what readers could not read, and the paths of the system', async () => {
   const topology = await open();

@@ -3,7 +3,7 @@
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { firstValueFrom } from 'rxjs';
+import { BehaviorSubject, firstValueFrom } from 'rxjs';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import { connectRuntime } from '../../runtime/app/client.ts';
@@ -139,14 +139,24 @@ for (const [role, open] of Object.entries(ROLES)) {
     const first = valuesOf(one.leader('/leaders/poller'));
     await eventually(() => first.at(-1));
     const second = valuesOf(other.leader('/leaders/poller'));
-    one.members('/members', { as: { name: 'one' } }).subscribe();
+    const own$ = new BehaviorSubject({ name: 'early' });
+    one.members('/members', { as: own$ }).subscribe();
     const lists = valuesOf(other.members('/members', { as: { name: 'other' } }));
     const names = () =>
       `${lists
         .at(-1)
         ?.map(({ data }) => data.name)
         .sort()}`;
+    await eventually(() => names() === 'early,other');
+    const joined = lists.length - 1;
+    for (let count = 0; count < 100; count += 1) own$.next({ name: `passing ${count}` });
+    own$.next({ name: 'one' });
     await eventually(() => names() === 'one,other');
+    assert.is(
+      new Set(lists.slice(joined).map((list) => list.map(({ id }) => id).join())).size,
+      1,
+      'nobody left or joined',
+    );
     await client.create('/ephemeral', null, { mode: 'ephemeral' });
     assert.equal(second, [false]);
 

@@ -15,7 +15,7 @@ import { createLog } from '../../../kit/logger.ts';
 import { observeLater } from '../../../kit/observe-later.ts';
 import type { GetZnode } from '../../../kit/plugin-phases.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
-import { Observable } from '../../../kit/rxjs.ts';
+import { BehaviorSubject, isObservable, map, Observable } from '../../../kit/rxjs.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import { Operations } from '../operations/runtime-operations.ts';
 import type { Coordinator, CoordinatorParts, Member } from './coordinator.ts';
@@ -180,15 +180,21 @@ export abstract class CoordinatedOperations extends Operations {
    * Emits the live members of a group, sorted by id, and then each change. With `as`, the subscriber is a member with that JSON as
    * its data, until it unsubscribes or the app stops. It joins again after a lost session. It suits up to a few hundred members.
    *
+   * If `as` is an observable, the member joins with its first value, and each later one replaces its data. If that observable fails, the
+   * member leaves, and the subscriber gets the error.
+   *
    * @example
    * let urls;
    * topology.members('/members/web', { as: { url: 'http://a' } }).subscribe((all) => (urls = all.map(({ data }) => data.url)));
    * await topology.advance(0);
    * urls; // → ['http://a']
    */
-  members<Data = unknown>(path: string, { as }: { readonly as?: Data } = {}): Observable<readonly Member<Data>[]> {
+  members<Data = unknown>(
+    path: string,
+    { as }: { readonly as?: Data | Observable<Data> } = {},
+  ): Observable<readonly Member<Data>[]> {
     checkOwnPath(path);
-    const data = as === undefined ? null : jsonOf(as, `the member of ${path}`);
+    const data = as === undefined ? null : memberData(as, `the member of ${path}`);
     const name = `group ${path}`;
     // The members of a group agree on their data.
     const lists = this.#untilStop(name, (one) => one.members(path, data)) as Observable<readonly Member<Data>[]>;
@@ -225,6 +231,11 @@ export abstract class CoordinatedOperations extends Operations {
       return this.#deferred(create).subscribe({ next, error, complete: () => subscriber.complete() });
     });
   }
+}
+
+/** @throws TypeError for a plain value that is not JSON */
+function memberData(as: unknown, subject: string): Observable<string> {
+  return isObservable(as) ? as.pipe(map((value) => jsonOf(value, subject))) : new BehaviorSubject(jsonOf(as, subject));
 }
 
 /** A runtime's coordinator. Until its first use, it costs nothing, and a stop has nothing to wait for. */

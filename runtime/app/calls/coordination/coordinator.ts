@@ -13,19 +13,19 @@ import type { ClientOptions } from '../../../client/options.ts';
 import type { GroupMembers } from '../../../client/recipes/group-member.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
 import { isRetryable, retry } from '../../../kit/retry.ts';
-import { Observable } from '../../../kit/rxjs.ts';
+import { BehaviorSubject, Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import { RuntimeConnectionError } from '../link/http-link.ts';
 import { AppZnodes, type ZnodeCalls } from './app-znodes.ts';
 import { Locks } from './locks.ts';
-import type { Recipes } from './recipes.ts';
+import type { Group, Recipes } from './recipes.ts';
 
 /** A live member of a group, as `members` emits it. */
 export interface Member<Data = unknown> {
   /** Unique for its subscription. */
   readonly id: string;
   /**
-   * The value that the member passed as `as`. If another ZooKeeper client has stored data that is not JSON, this is that data as a
+   * The value that the member passed as `as`, or its latest one. If another ZooKeeper client has stored data that is not JSON, this is that data as a
    * string.
    */
   readonly data: Data;
@@ -78,10 +78,26 @@ export class Coordinator {
     });
   }
 
-  /** @param data  JSON, or null for a subscriber that is no member */
-  members(path: string, data: string | null): Observable<readonly Member[]> {
+  /** @param data$  JSON, or null for a subscriber that is no member. It joins with the first value, and keeps the last */
+  members(path: string, data$: Observable<string> | null): Observable<readonly Member[]> {
+    if (data$ === null) return this.#lists(path, null);
+    return new Observable((subscriber) => {
+      let latest$: BehaviorSubject<string> | null = null;
+      const next = (data: string): void => {
+        if (latest$ !== null) return latest$.next(data);
+        latest$ = new BehaviorSubject(data);
+        this.#lists(path, { id: randomUUID(), data$: latest$ }).subscribe(subscriber);
+      };
+      const complete = (): void => {
+        if (latest$ === null)
+          subscriber.error(new TypeError(`the member of ${path} has no data: \`as\` has completed without a value`));
+      };
+      return data$.subscribe({ next, complete, error: (error: unknown) => subscriber.error(error) });
+    });
+  }
+
+  #lists(path: string, own: Group['own']): Observable<readonly Member[]> {
     return new Observable((outer) => {
-      const own = data === null ? null : { id: randomUUID(), data };
       let last: string | null = null;
       const onMembers = (found: GroupMembers): void => {
         // A member's first list includes it.

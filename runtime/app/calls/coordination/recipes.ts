@@ -1,5 +1,6 @@
 /** What locks, elections and groups stand on: the client's recipes (session-recipes.ts), or their model in a test topology. */
 
+import type { BehaviorSubject } from 'rxjs';
 import type { ObservableClient } from '../../../client/observable-client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
 import type { GroupMembers } from '../../../client/recipes/group-member.ts';
@@ -16,7 +17,7 @@ export type Turn = Pick<Hold, 'token' | 'signal' | 'isHeld' | 'release'>;
 export interface Group {
   readonly path: string;
   /** The caller as a member, or null if it only watches. */
-  readonly own: { readonly id: string; readonly data: string } | null;
+  readonly own: { readonly id: string; readonly data$: BehaviorSubject<string> } | null;
   readonly onMembers: (members: GroupMembers) => void;
 }
 

@@ -3,6 +3,7 @@
  * next call, and then closed on the server, which may still have it: its znodes would hold up every line until it expires.
  */
 
+import type { BehaviorSubject } from 'rxjs';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { formatSessionId } from '../../../../core/kit/ids.ts';
 import type { ObservableClient } from '../../../client/observable-client.ts';
@@ -54,11 +55,17 @@ export class SessionRecipes implements Recipes {
 
   async followGroup({ path, own, onMembers }: Group, signal: AbortSignal): Promise<void> {
     const client = await this.#session(signal);
-    const node = own === null ? null : new PersistentNode(client, childOf(path, own.id), { data: own.data });
+    const node = own === null ? null : new PersistentNode(client, childOf(path, own.id), { data: own.data$.value });
     await withAnySignal([signal], async (until, abort) => {
       node?.created$.subscribe({ error: abort });
       node?.start();
-      await followMembers(client, path, onMembers, until).finally(() => void node?.close());
+      const updates = node === null ? undefined : own?.data$.subscribe(latestWriter(node, own.data$, abort));
+      try {
+        await followMembers(client, path, onMembers, until);
+      } finally {
+        updates?.unsubscribe();
+        void node?.close();
+      }
     });
   }
 
@@ -131,4 +138,23 @@ function warnOfOutages(client: ObservableClient, log: PluginLog): void {
     clearTimeout(timer);
     if (state === 'connecting' || state === 'suspended') timer = setTimeout(warn, WARN_AFTER_MS);
   });
+}
+
+/** Returns a function to call after each change. One write is under way at a time, so of rapid changes only the last is sure to be seen. */
+function latestWriter(
+  node: PersistentNode,
+  data$: BehaviorSubject<string>,
+  onError: (error: unknown) => void,
+): () => void {
+  let written = data$.value;
+  let isWriting = false;
+  const write = async (): Promise<void> => {
+    isWriting = true;
+    while (written !== data$.value) {
+      written = data$.value;
+      await node.setData(written);
+    }
+    isWriting = false;
+  };
+  return () => void (isWriting || write().catch(onError));
 }

@@ -179,7 +179,7 @@ class AppOfPlugin extends CoordinatedOperations {
   }
 
   /** Like `App.members`. */
-  override members<Data = unknown>(path: string, options?: { readonly as?: Data }) {
+  override members<Data = unknown>(path: string, options?: { readonly as?: Data | Observable<Data> }) {
     const lists = super.members(path, options);
     return this.#observable(`group ${path}`, () => lists);
   }
