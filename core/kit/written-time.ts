@@ -7,6 +7,8 @@
  * and time zone names are rejected too.
  */
 
+import { firstMomentAt, localTimeIn } from './time-zone.ts';
+
 export type DateOrder = 'day-first' | 'month-first';
 
 /** JavaScript's own format, with a zone name, takes about 70 characters. */
@@ -52,13 +54,20 @@ const NO_CLOCK = /^(?<zone>z|(?<offset>[-+]\d\d:\d\d))?$/i;
 type Parts = Readonly<Record<string, string | undefined>>;
 
 /**
- * Parses a date or time into milliseconds since 1970. Without an offset, it is in UTC.
+ * Parses a date or time into milliseconds since 1970. Without an offset, it is in UTC or in `zone`.
  * @param order  the order of day and month in dates like 01.02.2024, if you know it
+ * @param zone  the IANA name of the time zone of times without an offset. A time that the clocks repeat is its first one
  * @throws RangeError that names the expected format, or the possible interpretations
  */
-export function parseTime(text: string, order?: DateOrder): number {
-  return readTime(text, order).timeMs;
+export function parseTime(text: string, order?: DateOrder, zone = 'UTC'): number {
+  const { timeMs, hasZone } = readTime(text, order);
+  if (hasZone || zone === 'UTC') return timeMs;
+  if (lastZone?.name !== zone) lastZone = { name: zone, localTime: localTimeIn(zone) };
+  return firstMomentAt(timeMs, lastZone.localTime);
 }
+
+/** Loading a zone costs many times what reading a time does. */
+let lastZone: { readonly name: string; readonly localTime: (timeMs: number) => number } | undefined;
 
 /** Whether `parseTime` has only assumed UTC. @throws RangeError as that does */
 export function lacksZone(text: string): boolean {

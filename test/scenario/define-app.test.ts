@@ -471,9 +471,9 @@ t('a waiting job whose data the deployed schema refuses runs, with a warning', a
   );
 });
 
-t('a replay into a durable topic says that it starts over, and its advice drops the repeats', async () => {
+t('a replay into a durable topic emits each row once, through a restart with a longer file', async () => {
   const generator = { use: 'replay', options: { file: 'rows.csv', type: 'visit', id: 'id', key: 'who' } };
-  writeRc({ propagator: { use: 'log', options: { dedupeMs: 3_600_000 } }, pipelines: [{ name: 'visits', generator }] });
+  writeRc({ pipelines: [{ name: 'visits', generator }] });
   let rows = 'time,id,who\n';
   for (const id of ['a', 'b']) {
     rows += `2024-01-01,${id},ada\n2024-01-01,${id}2,${id}\n`;
@@ -483,7 +483,6 @@ t('a replay into a durable topic says that it starts over, and its advice drops 
     if (id === 'b') assert.is(await app.request('visits', VISIT), 'v1 3');
     await app.stop();
   }
-  assert.match(lines.join(), /replay emits its whole file at every start/);
 });
 
 t('an unknown option gets a warning that names the right place', () => {

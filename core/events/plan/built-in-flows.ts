@@ -25,7 +25,7 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['file-tail', keyed],
   ['http', (options) => ({ ...keyed(options), ...listening(options) })],
   ['interval', (options) => ticking(options, 'tick')],
-  ['replay', replaying],
+  ['replay', keyed],
   ['stdin', keyed],
   ['topic-replay', () => ({ needs: 'eventLog' })],
   ['znode-watch', () => ({ needs: 'tree' })],
@@ -64,13 +64,6 @@ function ticking({ type, key, keyPerTick }: Options, defaultType: string): StepF
 function scheduled(options: Options): StepFlow {
   const cron = { schedule: String(options.schedule), timezone: String(options.timezone ?? 'UTC') };
   return { ...ticking(options, 'cron'), cron };
-}
-
-function replaying(options: Options): StepFlow {
-  const repeats =
-    'replay emits its whole file at every start, so rows repeat unless it has the option id and the topic has dedupeMs. Remove the generator once it is done';
-  // With `loop`, rows are meant to repeat.
-  return options.loop ? keyed(options) : { ...keyed(options), repeats };
 }
 
 function discarding({ by, discarded, late, left, right, table }: Options): StepFlow {

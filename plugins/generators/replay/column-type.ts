@@ -3,25 +3,28 @@
  *
  * It holds numbers if each value is one, in one notation: `1234.5`, `1,234.5` or `1.234,5`, also in full-width digits. Among them
  * `(5)` and `5-` are negative, and amounts may have a currency sign if it is the same one. It stays text, as written, if numbers would lose something: codes with leading zeros (`00185`) or an
- * E inside (`1E10`), versions (`1.9`, `1.10`), phone numbers, and more digits than a number can hold. Missing values (`NA`, `-`,
+ * E inside (`1E10`), phone numbers, and more digits than a number can hold. Missing values (`NA`, `-`,
  * `#DIV/0!`) stay as they are and do not count.
  *
- * `1,004` and `1.234` can be read in two ways. Other columns decide, then the separator. If it remains open, there is a warning, and
- * also if a few odd values turn a column of numbers into text.
+ * `1,004` and `1.234` can be read in two ways. Other columns decide, then the separator. If it remains open, that is an error, and
+ * so are a few odd values in a column of numbers. The user can name a column's type.
  */
 
 export type Cell = string | number;
+export const COLUMN_TYPES = ['string', 'number'] as const;
+export type ColumnType = (typeof COLUMN_TYPES)[number];
 export type DecimalMark = '.' | ',';
 
 interface ColumnOptions {
   readonly names: readonly string[];
+  readonly types: ReadonlyMap<string, ColumnType>;
   readonly decimal: DecimalMark | null;
   readonly separator: string;
 }
 
-interface TypedColumns {
-  readonly columns: readonly { readonly name: string; readonly cells: readonly Cell[] }[];
-  readonly warnings: readonly string[];
+interface TypedColumn {
+  readonly name: string;
+  readonly cells: readonly Cell[];
 }
 
 /** Up to this share of odd values, a column of text was probably meant to hold numbers. */
@@ -43,50 +46,66 @@ const FORMULA = /^="(.*)"$/s;
 /** A quoted value followed by blanks. */
 const PADDED = /^"([^"]*)"\s+$/;
 
+/** @throws Error for a column whose type or notation is unclear */
 export function typedColumns(
   records: readonly (readonly string[])[],
-  { names, decimal, separator }: ColumnOptions,
-): TypedColumns {
-  const warnings: string[] = [];
+  { names, types, decimal, separator }: ColumnOptions,
+): readonly TypedColumn[] {
   const found = names.map((name, at) => {
     const cells = records.map((record) => unpadded(record[at] ?? ''));
-    const amounts = amountsOf(cells, (reason) => warnings.push(`column ${name} stays text, because ${reason}`));
-    return { name, ...(amounts ?? { cells, marks: marksOf(cells) }) };
+    return { name, ...readColumn(name, cells, types.get(name)) };
   });
   const shown = new Set(found.flatMap(({ marks }) => (marks.length === 1 ? marks : [])));
   const [mark = separator === ',' ? '.' : null] = decimal !== null ? [decimal] : shown.size === 1 ? shown : [];
-  const columns = found.map(({ name, cells, marks }) => {
+  return found.map(({ name, cells, marks }) => {
     const open = marks.length === 2 ? cells.map(numeral).find((cell) => /[.,]/.test(cell)) : undefined;
     if (open !== undefined && mark === null)
-      warnings.push(`column ${name}: ${open} can be read in two ways: set decimal to "." or ","`);
-    const odd = marks.length === 0 ? oddOf(cells) : undefined;
-    if (odd !== undefined) warnings.push(`column ${name} stays text, because ${JSON.stringify(odd)} is not a number`);
-    // If it remains open, a point is a decimal point, and numbers with commas stay text.
-    const own = marks.length < 2 ? marks[0] : (mark ?? (open?.includes(',') ? undefined : '.'));
+      throw new Error(`column ${name}: ${open} can be read in two ways: set decimal to "." or ","`);
+    const own = marks.length < 2 ? marks[0] : (mark ?? '.');
     return { name, cells: own === undefined ? cells.map(textOf) : cells.map((cell) => numberOf(cell, own)) };
   });
-  return { columns, warnings };
 }
 
-/** A column of money without its currency sign; null for any other column. */
-function amountsOf(
-  written: readonly string[],
-  refuse: (reason: string) => void,
-): { readonly cells: readonly string[]; readonly marks: readonly DecimalMark[] } | null {
+interface ColumnReading {
+  /** Those of numbers have no currency sign. */
+  readonly cells: readonly string[];
+  /** The decimal marks with which all values are numbers; empty for a column of text. */
+  readonly marks: readonly DecimalMark[];
+}
+
+function readColumn(name: string, written: readonly string[], type: ColumnType | undefined): ColumnReading {
+  const asText = { cells: written, marks: [] };
+  if (type === 'string') return asText;
+  const { cells, signs } = withoutCurrency(written);
+  const marks = type === 'number' || signs.length > 0 ? marksOfAmounts(cells, type) : marksOf(cells);
+  const choice = `set "columns": { ${JSON.stringify(name)}: "string" } to keep it as text`;
+  if (marks.length > 0 && signs.length > 1)
+    throw new Error(`column ${name} mixes the currencies ${signs.join(' and ')}: ${choice}`);
+  if (marks.length > 0) return { cells, marks };
+  const odd = oddOf(cells, type === 'number' ? 1 : ODD_SHARE);
+  if (odd !== undefined)
+    throw new Error(`column ${name} has ${JSON.stringify(odd)} among its numbers: correct that value, or ${choice}`);
+  if (type === 'number') throw new Error(`column ${name} writes its numbers in several ways: use one decimal mark`);
+  return asText;
+}
+
+function withoutCurrency(written: readonly string[]): {
+  readonly cells: readonly string[];
+  readonly signs: readonly string[];
+} {
   const signs = new Set<string>();
   const cells = written.map((cell) => {
     if (!AMOUNT.test(cell)) return cell;
     signs.add(CURRENCY.exec(cell)?.[1] ?? '');
     return cell.replace(CURRENCY, '');
   });
-  if (signs.size === 0) return null;
+  return { cells, signs: [...signs] };
+}
+
+/** For values that are meant as numbers, so they are neither codes nor labels. Only the user may let them lose digits. */
+function marksOfAmounts(cells: readonly string[], type: ColumnType | undefined): readonly DecimalMark[] {
   const values = cells.map(numeral).filter((cell) => !MISSING.test(cell));
-  const marks = values.length === 0 || values.some(losesDigits) ? [] : marksThatFit(values);
-  if (marks.length > 0 && signs.size === 1) return { cells, marks };
-  const odd = oddOf(cells);
-  if (marks.length > 0) refuse(`it mixes currencies: ${[...signs].join(', ')}`);
-  else if (odd !== undefined) refuse(`${JSON.stringify(odd)} is not a number`);
-  return null;
+  return type === undefined && (values.length === 0 || values.some(losesDigits)) ? [] : marksThatFit(values);
 }
 
 function unpadded(cell: string): string {
@@ -125,7 +144,7 @@ function marksOf(cells: readonly string[]): readonly DecimalMark[] {
   // If all values look like (1), they are labels.
   if (written.every((cell) => NEGATIVE.test(cell))) return [];
   const values = written.map(numeral);
-  if (values.length === 0 || values.some(losesDigits) || areCodes(values) || areVersions(values)) return [];
+  if (values.length === 0 || values.some(losesDigits) || areCodes(values)) return [];
   return marksThatFit(values);
 }
 
@@ -140,10 +159,10 @@ function isNumber(cell: string): boolean {
   return NUMBER['.'].test(value) || NUMBER[','].test(value);
 }
 
-/** The first value that is not a number, if nearly all others are. */
-function oddOf(cells: readonly string[]): string | undefined {
+/** The first value that is not a number, if at most this share of them are not. */
+function oddOf(cells: readonly string[], share: number): string | undefined {
   let odd: string | undefined;
-  let left = cells.length * ODD_SHARE;
+  let left = cells.length * share;
   for (const cell of cells) {
     if (isNumber(cell) || MISSING.test(cell.trim())) continue;
     odd ??= cell.slice(0, 80);
@@ -163,17 +182,4 @@ function losesDigits(value: string): boolean {
 /** All values are digits with an occasional E. Real exponents come with signs or decimals. */
 function areCodes(values: readonly string[]): boolean {
   return values.some((value) => /e/i.test(value)) && values.every((value) => /^\d+(?:e\d+)?$/i.test(value));
-}
-
-/** Numbers in one column have equally many decimals, or no trailing zeros; versions do not. */
-function areVersions(values: readonly string[]): boolean {
-  if (!values.some((value) => /^\d+\.\d+0$/.test(value)) || values.some((value) => /^[-+]/.test(value))) return false;
-  const decimals = new Map<number, number>();
-  return values.some((value) => {
-    const [whole = '', fraction] = value.split('.');
-    if (fraction === undefined) return false;
-    const before = decimals.get(whole.length) ?? fraction.length;
-    decimals.set(whole.length, before);
-    return before !== fraction.length;
-  });
 }

@@ -9,7 +9,7 @@
 
 import { CsvError, type Options, parse } from 'csv-parse/sync';
 import { partOf } from 'threadkeeper/plugin';
-import { type Cell, type DecimalMark, typedColumns } from './column-type.ts';
+import { type Cell, type ColumnType, type DecimalMark, typedColumns } from './column-type.ts';
 
 const SEPARATORS = [',', ';', '\t', '|'] as const;
 /** The header must be within these first records and characters. */
@@ -30,20 +30,21 @@ export interface TableOptions {
   readonly column: string;
   /** Null: determined from the table. */
   readonly decimal: DecimalMark | null;
+  /** The columns whose type the user has set. */
+  readonly types: Readonly<Record<string, ColumnType>>;
 }
 
 interface Table {
   readonly rows: readonly Readonly<Record<string, Cell>>[];
   /** The line in which a row begins, from 1. Parses the table again, so it is for errors only. */
   readonly lineOf: (index: number) => number;
-  readonly warnings: readonly string[];
 }
 
 /** @throws Error that names the line */
-export function parseTable(content: string, { column, decimal }: TableOptions): Table {
+export function parseTable(content: string, { column, decimal, types }: TableOptions): Table {
   const { format, head, headerAt } = layoutOf(content, column);
   if (headerAt === -1) {
-    if (head.length === 0) return { rows: [], lineOf: () => 1, warnings: [] };
+    if (head.length === 0) return { rows: [], lineOf: () => 1 };
     throw new Error(`no column is named ${column}; the first line has ${head[0]?.join(', ')}`);
   }
   const [header = [], ...records] = recordsOf(content, format).slice(headerAt);
@@ -56,10 +57,26 @@ export function parseTable(content: string, { column, decimal }: TableOptions): 
     );
   }
   const names = namesOf(header.map((name, at) => name.trim() || defaultName(records, at)));
-  const { columns, warnings } = typedColumns(records, { names, decimal, separator: String(format.delimiter) });
+  const columns = typedColumns(records, {
+    names,
+    types: byColumn(types, names),
+    decimal,
+    separator: String(format.delimiter),
+  });
   const named = columns.filter(({ name }) => name !== '');
   const rows = records.map((_, row) => Object.fromEntries(named.map(({ name, cells }) => [name, cells[row] ?? ''])));
-  return { rows, lineOf, warnings };
+  return { rows, lineOf };
+}
+
+/** @throws Error for a name that matches no column */
+function byColumn(types: TableOptions['types'], names: readonly string[]): ReadonlyMap<string, ColumnType> {
+  const entries = Object.entries(types).map(([wanted, type]) => {
+    const name = fieldNamed(names, wanted);
+    if (name === undefined)
+      throw new Error(`columns: no column is named ${wanted}; the header has ${names.join(', ')}`);
+    return [name, type] as const;
+  });
+  return new Map(entries);
 }
 
 interface Layout {

@@ -2,7 +2,7 @@
  * Reads the times of a column together, because a single value may be ambiguous: 01.02.2024 is in February if the column also has
  * 31.01.2024, and 43131.5 is a spreadsheet's day if all values are such numbers.
  *
- * What the column leaves open is an error or a warning that names the option to set.
+ * What the column leaves open is an error that names the option to set.
  */
 
 import { parseTime, UNIX_TIME_MIN, unixTimeMs } from 'threadkeeper/plugin';
@@ -15,6 +15,9 @@ export interface TimeRules {
   readonly dates: Order | null;
   /** The first of the hundred years that two digits can mean. */
   readonly yearsFrom: number | null;
+  /** Of times without an offset. */
+  readonly timezone: string;
+  readonly nowMs: number;
   readonly warn: (problem: string) => void;
 }
 
@@ -80,7 +83,7 @@ export function timesOf(texts: readonly string[], rules: TimeRules): readonly nu
 function timesOfNumbers(texts: readonly string[], rules: TimeRules): readonly number[] {
   const numbers = texts.map(Number);
   const areIn = ({ from, until }: typeof YEARS): boolean => numbers.every((one) => one >= from && one < until);
-  if (areIn(SERIAL)) return numbers.map(timeOfSerial);
+  if (areIn(SERIAL)) return numbers.map((days) => timeOfSerial(days, rules));
   const dates = timesOfDigits(texts, rules);
   if (dates !== null) return dates;
   if (texts.every((text) => CALENDAR.test(text))) return timesOfTexts(texts, rules);
@@ -111,8 +114,9 @@ function timesOfDigits(texts: readonly string[], rules: TimeRules): readonly num
   return form === undefined ? null : timesOfTexts(form, rules);
 }
 
-function timeOfSerial(days: number): number {
-  return Math.round((days - SERIAL.of1970) * DAY_MS);
+function timeOfSerial(days: number, { timezone }: TimeRules): number {
+  const local = new Date(Math.round((days - SERIAL.of1970) * DAY_MS)).toISOString().slice(0, -1);
+  return parseTime(local, undefined, timezone);
 }
 
 function timeOfDecimalYear(year: number): number {
@@ -134,13 +138,17 @@ function timesOfTexts(texts: readonly string[], rules: TimeRules): readonly numb
   });
   const [best, ...others] = readings.sort((a, b) => a.faults - b.faults);
   if (best === undefined) return [];
-  const times = best.faults === 0 ? agreed(texts, best, others) : eachByItself(texts, best, others);
-  const short = rules.yearsFrom === null ? texts.findIndex(hasShortYear) : -1;
-  if (short !== -1) {
-    const reading = `${JSON.stringify(texts[short])} is read as ${dayOf(times[short])}`;
-    rules.warn(`${reading}: two-digit years mean ${YEARS_FROM} to ${YEARS_FROM + 99} unless you set yearsFrom`);
-  }
+  const times = best.faults === 0 ? agreed(texts, best, others, rules) : eachByItself(texts, best, others, rules);
+  if (rules.yearsFrom === null) checkCentury(texts, times, rules);
   return times;
+}
+
+/** A recording has no rows from the future, so a two-digit year there is probably of the last century. @throws TimeColumnError */
+function checkCentury(texts: readonly string[], times: readonly number[], rules: TimeRules): void {
+  const index = times.findIndex((timeMs, at) => timeMs > rules.nowMs + DAY_MS && hasShortYear(texts[at] ?? ''));
+  if (index === -1) return;
+  const reading = `${JSON.stringify(texts[index])} would be ${dayOf(times[index], rules)}, which is in the future`;
+  throw new TimeColumnError(index, `${reading}: set yearsFrom to the earliest year that two digits can mean`);
 }
 
 /** The orders that the column may have. People who put a two-digit year first separate it with a hyphen. */
@@ -155,12 +163,13 @@ function agreed(
   texts: readonly string[],
   best: DateOrderCandidate,
   others: readonly DateOrderCandidate[],
+  rules: TimeRules,
 ): readonly number[] {
   const rivals = others.filter(({ faults }) => faults === 0);
   const index = best.times.findIndex((time, at) => rivals.some(({ times }) => times[at] !== time));
   if (index === -1) return best.times;
   const all = [best, ...rivals];
-  const days = [...new Set(all.map(({ times }) => dayOf(times[index])))].join(' or ');
+  const days = [...new Set(all.map(({ times }) => dayOf(times[index], rules)))].join(' or ');
   const orders = all.map(({ order }) => order).join(' or ');
   throw new TimeColumnError(
     index,
@@ -173,6 +182,7 @@ function eachByItself(
   texts: readonly string[],
   best: DateOrderCandidate,
   others: readonly DateOrderCandidate[],
+  { dates }: TimeRules,
 ): readonly number[] {
   const found = texts.map((_, at) => [
     ...new Set([best, ...others].map(({ times }) => times[at] ?? Number.NaN).filter((time) => !Number.isNaN(time))),
@@ -182,7 +192,8 @@ function eachByItself(
   const wrong = word === -1 ? found.findIndex((times) => times.length === 0) : word;
   if (wrong !== -1) {
     const value = JSON.stringify(texts[wrong]?.slice(0, 80));
-    throw new TimeColumnError(wrong, `expected a time such as 2024-05-01T10:00:00Z, found ${value}`);
+    const expected = dates === null ? 'a time' : `a date that is ${dates}, as the option dates says, or a time`;
+    throw new TimeColumnError(wrong, `expected ${expected} such as 2024-05-01T10:00:00Z, found ${value}`);
   }
   if (found.every((times) => times.length === 1)) return found.flat();
   const odd = best.times.findIndex(Number.isNaN);
@@ -196,9 +207,13 @@ function isTime(text: string, order: Order, rules: TimeRules): boolean {
   return !Number.isNaN(timeOrNaN(text, order, rules));
 }
 
-function timeOrNaN(text: string, order: Order, { yearsFrom }: TimeRules): number {
+function timeOrNaN(text: string, order: Order, { yearsFrom, timezone }: TimeRules): number {
   try {
-    return parseTime(withFullYear(text, order, yearsFrom ?? YEARS_FROM), order === 'year-first' ? undefined : order);
+    return parseTime(
+      withFullYear(text, order, yearsFrom ?? YEARS_FROM),
+      order === 'year-first' ? undefined : order,
+      timezone,
+    );
   } catch {
     return Number.NaN;
   }
@@ -217,6 +232,7 @@ function withFullYear(text: string, order: Order, from: number): string {
     .replace(SHORT_YEAR_AFTER_NAME, (_, before: string, year: string) => `${before}${full(year)}`);
 }
 
-function dayOf(timeMs = 0): string {
-  return new Date(timeMs).toISOString().slice(0, 10);
+/** Swedish has the order of ISO 8601. */
+function dayOf(timeMs: number | undefined, { timezone: timeZone }: TimeRules): string {
+  return new Date(timeMs ?? 0).toLocaleDateString('sv', { timeZone });
 }

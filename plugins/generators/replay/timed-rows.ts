@@ -1,5 +1,6 @@
 /** Reads a file into rows with their times. Errors name the file and the line. */
 
+import { createHash } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { decodeText, messageOf, parseJson } from 'threadkeeper/plugin';
@@ -24,6 +25,7 @@ interface RowReadOptions extends Omit<TimeRules, 'warn'> {
   readonly id: string | null;
   readonly key: string | null;
   readonly decimal: DecimalMark | null;
+  readonly columns: TableOptions['types'];
   readonly encoding: string | null;
 }
 
@@ -32,18 +34,25 @@ export interface TimedRow {
   readonly timeMs: number;
 }
 
-/** @returns the rows, ordered by time */
+export interface TimedFile {
+  /** Ordered by time. */
+  readonly rows: readonly TimedRow[];
+  /** Of its bytes. */
+  readonly digest: string;
+}
+
 export async function readTimedRows(
   path: string,
   reading: RowReadOptions,
   warn: (problem: string) => void,
-): Promise<readonly TimedRow[]> {
+): Promise<TimedFile> {
   const { size } = await stat(path);
   if (size > FILE_BYTES_MAX)
     throw new Error(`${path} has ${size} bytes, more than the ${FILE_BYTES_MAX} that replay holds`);
   const bytes = await readFile(path);
   try {
-    return timedRows(bytes, path, { ...reading, warn: (problem) => warn(`${path}, ${problem}`) });
+    const rows = timedRows(bytes, path, { ...reading, warn: (problem) => warn(`${path}, ${problem}`) });
+    return { rows, digest: createHash('sha256').update(bytes).digest('base64url') };
   } catch (cause) {
     throw new Error(`${path}: ${messageOf(cause)}`, { cause });
   }
@@ -55,15 +64,14 @@ function textIn(bytes: Uint8Array, encoding: string | null): string {
   try {
     return decodeText(bytes, encoding ?? undefined);
   } catch (cause) {
-    throw new Error(`${messageOf(cause)}, or set encoding`, { cause });
+    throw new Error(`${messageOf(cause)}, or ${encoding === null ? 'set' : 'correct the option'} encoding`, { cause });
   }
 }
 
 /** @throws Error that names the line */
 function timedRows(bytes: Uint8Array, path: string, reading: RowReadOptions & TimeRules): readonly TimedRow[] {
-  const { time, decimal, encoding, warn } = reading;
-  const { rows, placeOf, warnings } = parseRows(textIn(bytes, encoding), path, { column: time[0] ?? '', decimal });
-  for (const warning of warnings) warn(warning);
+  const { time, decimal, columns: types, encoding, warn } = reading;
+  const { rows, placeOf } = parseRows(textIn(bytes, encoding), path, { column: time[0] ?? '', decimal, types });
   const columns = timeColumnsOf(rows, time);
   for (const column of columns) {
     const lacking = rows.findIndex((row) => valueIn(row, column) === undefined);
@@ -102,7 +110,6 @@ interface Rows {
   readonly rows: readonly Row[];
   /** `line 3`, or `row 3` of a list. */
   readonly placeOf: (index: number) => string;
-  readonly warnings: readonly string[];
 }
 
 const TABLES = ['.csv', '.tsv', '.tab'];
@@ -116,16 +123,18 @@ const JSONS = ['.json', '.ndjson', '.jsonl'];
 function parseRows(content: string, path: string, options: TableOptions): Rows {
   const kind = extname(path).toLowerCase();
   const isJson = JSONS.includes(kind) || (!TABLES.includes(kind) && /^\s*[[{]/.test(content));
+  if (isJson && Object.keys(options.types).length > 0)
+    throw new Error('the option columns is only for tables: JSON has its own types');
   if (isJson) return jsonRows(content);
-  const { rows, lineOf, warnings } = parseTable(content, options);
-  return { rows, placeOf: (index) => `line ${lineOf(index)}`, warnings };
+  const { rows, lineOf } = parseTable(content, options);
+  return { rows, placeOf: (index) => `line ${lineOf(index)}` };
 }
 
 /** If the first line is a complete value, each line must be one. */
 function jsonRows(content: string): Rows {
   const lines = content.split(/\r\n|\r|\n/);
   const first = lines.find((line) => line.trim() !== '');
-  if (first === undefined) return { rows: [], placeOf: () => 'line 1', warnings: [] };
+  if (first === undefined) return { rows: [], placeOf: () => 'line 1' };
   if (!isJson(first)) {
     const rows = [parseJson(content, 1)].flat();
     return checked(rows, (index) => `row ${index + 1}`);
@@ -154,7 +163,7 @@ function checked(rows: readonly unknown[], placeOf: Rows['placeOf']): Rows {
     const found = JSON.stringify(rows[wrong])?.slice(0, 80);
     throw new Error(`${placeOf(wrong)}: expected an object, or a list of objects, found ${found}`);
   }
-  return { rows: rows.filter(isRow), placeOf, warnings: [] };
+  return { rows: rows.filter(isRow), placeOf };
 }
 
 function isRow(value: unknown): value is Row {

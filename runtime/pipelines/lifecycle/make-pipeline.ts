@@ -302,6 +302,7 @@ function generatorContextOf(
   return {
     ...contextOf(config.storedName, topic.name, services),
     batchSize,
+    isTopicDurable: topic.isDurable,
     ...(inputsOf(config).length > 0 && { mergeTopics }),
     ...(lease === null ? {} : { standbySince: lease.standbySince }),
     faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),

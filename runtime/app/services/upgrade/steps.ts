@@ -1,8 +1,13 @@
 /** What a start checks and converts in the data of an earlier release. upgrade.ts runs these steps. */
 
 import { FORMER_TOPICS_STEP } from './former-topics.ts';
+import { replayedFiles } from './replayed-files.ts';
 import type { UpgradeStep } from './step.ts';
 import { checkWorkflowVersions } from './workflow-versions.ts';
 
 /** In their order. */
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [{ check: checkWorkflowVersions }, FORMER_TOPICS_STEP];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [
+  { check: checkWorkflowVersions },
+  FORMER_TOPICS_STEP,
+  replayedFiles,
+];

@@ -58,6 +58,22 @@ async function times(written: readonly unknown[], options: Options = {}): Promis
   return (await replayed('times.ndjson', rows, options)).events.map(({ time }) => time);
 }
 
+/** One start of a replay into a durable topic. */
+async function resumed(content: string, checkpoint: unknown, options: Options = {}) {
+  writeFileSync(join(directory.path, 'once.csv'), content);
+  const bench = makeBench(directory.path);
+  const context = { ...bench.context, checkpoint, isTopicDurable: true, batchSize: 1 };
+  const given = { file: 'once.csv', type: 't', speed: 1e15, ...options };
+  const source = await makeGenerator(replay, given, { ...bench, context });
+  const batches: { readonly events: readonly Event[]; readonly checkpoint: unknown }[] = [];
+  const end = (async () => {
+    for await (const batch of source) batches.push(JSON.parse(JSON.stringify(batch)));
+  })();
+  await Promise.all([end, bench.clock.advance(10)]);
+  const values = batches.flatMap(({ events }) => events.map(({ data }) => data.v)).join('');
+  return { values, checkpoints: batches.map((batch) => batch.checkpoint) };
+}
+
 const AT = '2024-01-01T00:00:00Z';
 
 files('a table reads the same however it was saved', async () => {
@@ -174,7 +190,10 @@ files('a column holds only numbers, or its text stays as written', async () => {
     [['12345678901234567890', '7']],
     [['5e4638', '402516']],
     [['1E10', '12E4']],
-    [['1.9', '1.10']],
+    [
+      ['12.50', '13.5', '14.25'],
+      [12.5, 13.5, 14.25],
+    ],
     [['1.10', '1.1', '1.1.2']],
     [['+4930123456', '+4940654321']],
     [['7', 'seven']],
@@ -196,20 +215,82 @@ files('the whole table decides how decimal commas and thousands separators are r
   assert.equal((await replayed('mark.csv', table)).data, [{ time: AT, mag: 5.3, depth: 1234 }]);
 });
 
-files('an ambiguous number stays text, with a warning, until decimal is set', async () => {
-  const open = await column(['1,004', '998'], { separator: ';' });
-  assert.equal(open.values, ['1,004', '998']);
-  assert.match(open.warnings.join(), /column\.csv, column v: 1,004 can be read in two ways: set decimal/);
-  assert.equal((await column(['１，００４'], { separator: ';' })).values, ['１，００４']);
+files('into a durable topic, each row is emitted once, also if the file grows or a later one replaces it', async () => {
+  const table = 'time,v\n2020-01-01,a\n2020-01-02,b\n2020-01-03,c\n';
+  const { values, checkpoints } = await resumed(table, null);
+  const [afterA, , afterC] = checkpoints;
+  assert.is(values, 'abc');
+  assert.equal(await resumed(table, afterA), { values: 'bc', checkpoints: checkpoints.slice(1) });
+  assert.is((await resumed(table, afterC)).values, '');
+  assert.is((await resumed(`${table}2020-01-03,d\n`.replaceAll('\n', '\r\n'), afterC)).values, 'd');
+  assert.is((await resumed('time,v\n2020-01-04,x\n', afterC)).values, 'x');
+  assert.is((await resumed(table, { lastMs: 1, made: 1 })).values, 'abc', 'the checkpoint of another generator');
+});
+
+files('a file that has changed in another way waits for a choice, which counts once', async () => {
+  const [checkpoint] = (await resumed('time,v\n2020-01-01,a\n', null)).checkpoints;
+  const edited = 'time,v\n2020-01-01,A\n2020-01-02,b\n';
+  await assert.rejects(
+    resumed(edited, checkpoint),
+    /once.csv has changed.* set ifReplayed to "skip" .* or to "repeat"/,
+  );
+  for (const [ifReplayed, values] of [
+    ['skip', ''],
+    ['repeat', 'Ab'],
+  ]) {
+    const chosen = await resumed(edited, checkpoint, { ifReplayed });
+    assert.is(chosen.values, values);
+    for (const options of [{}, { ifReplayed }])
+      assert.is((await resumed(edited, chosen.checkpoints.at(-1), options)).values, '');
+  }
+});
+
+files('the option columns sets the type of a column', async () => {
+  assert.equal((await column(['1.9', '1.10'], { columns: { v: 'string' } })).values, ['1.9', '1.10']);
+  const asNumber = { columns: { V: 'number' } };
+  assert.equal((await column(['007', '1E3', 'NA'], asNumber)).values, [7, 1000, 'NA']);
+  await assert.rejects(column(['7', 'seven'], asNumber), /column v has "seven" among its numbers/);
+  await assert.rejects(column(['1.5', '2,5'], { ...asNumber, separator: ';' }), /writes its numbers in several ways/);
+  await assert.rejects(column(['7'], { columns: { w: 'string' } }), /no column is named w; the header has time, v/);
+  await assert.rejects(times([AT], asNumber), /columns is only for tables/);
+});
+
+files('the option timezone applies to times without an offset, in winter and in summer', async () => {
+  const berlin = { timezone: 'Europe/Berlin' };
+  const written = ['2020-01-15 12:00', '15.07.2020 12:00', '2020-08-01T12:00Z', '2020-10-25 02:30', '2020-10-25 12:00'];
+  assert.equal(
+    (await times(written, berlin)).map((time) => time.slice(5, 16)),
+    ['01-15T11:00', '07-15T10:00', '08-01T12:00', '10-25T00:30', '10-25T11:00'],
+  );
+  assert.equal(await times([43831.5], berlin), ['2020-01-01T11:00:00.000Z']);
+  assert.equal(await times([1577880000], berlin), ['2020-01-01T12:00:00.000Z']);
+  await assert.rejects(times(['01.02.2020'], berlin), /is 2020-02-01 or 2020-01-02/);
+});
+
+files('a wrong option is named as the cause', async () => {
+  await assert.rejects(
+    times(['13/05/2020'], { dates: 'month-first' }),
+    /a date that is month-first, as the option dates says/,
+  );
+  const latin = Buffer.from(`time,v\n${AT},\x83`, 'latin1');
+  assert.match(await refusal('e.csv', latin, { encoding: 'shift_jis' }), /or correct the option encoding$/);
+});
+
+files('an ambiguous number is refused until decimal is set', async () => {
+  for (const open of ['1,004', '1.004', '１，００４'])
+    await assert.rejects(
+      column([open, '998'], { separator: ';' }),
+      /column v: 1.004 can be read in two ways: set decimal/,
+    );
   assert.equal((await column(['1,004'], { separator: ';', decimal: '.' })).values, [1004]);
   const told = await column(['1,004', '998'], { separator: ';', decimal: ',' });
   assert.equal(told, { values: [1.004, 998], warnings: [] });
 });
 
-files('a value that turns a column of numbers into text causes a warning', async () => {
-  const { values, warnings } = await column([...'123456789', 'about 5']);
-  assert.equal(values.slice(8), ['9', 'about 5']);
-  assert.match(warnings.join(), /column\.csv, column v stays text, because "about 5" is not a number$/);
+files('a value that would turn a column of numbers into text is refused, and the advice works', async () => {
+  const written = [...'123456789', 'about 5'];
+  await assert.rejects(column(written), /column v has "about 5" among its numbers: .* "columns": { "v": "string" }/);
+  assert.equal((await column(written, { columns: { v: 'string' } })).values, written);
   assert.equal((await column(['1', '2', 'three'])).warnings, []);
 });
 
@@ -329,7 +410,7 @@ async function days(written: readonly unknown[], options: Options = {}): Promise
   return (await times(written, options)).map((time) => time.replace(/T00:00:00.000Z|:00.000Z/, '')).join(' ');
 }
 
-files('two-digit years are read, with a warning until yearsFrom is set', async () => {
+files('two-digit years are read, but one in the future is refused until yearsFrom is set', async () => {
   for (const [written, expected, options] of [
     [['12/30/99', '1/2/00 3:04 PM'], '1999-12-30 2000-01-02T15:04'],
     [['03.02.21', '28.02.21 09:30'], '2021-02-03 2021-02-28T09:30'],
@@ -342,7 +423,7 @@ files('two-digit years are read, with a warning until yearsFrom is set', async (
   ] as const)
     assert.is(await days(written, options), expected);
   const table = 'time\n6/15/48\n';
-  assert.match((await replayed('y.csv', table)).warnings.join(), /"6\/15\/48" is read as 2048-06-15: .* yearsFrom/);
+  assert.match(await refusal('y.csv', table), /line 2: time: "6\/15\/48" would be 2048-06-15, .* set yearsFrom/);
   assert.equal((await replayed('y.csv', table, { yearsFrom: 1900 })).warnings, []);
   assert.match(await refusal('y.csv', 'time\n21-03-07\n'), /2007-03-21 or 2021-03-07: .* day-first or year-first/);
 });
@@ -376,7 +457,7 @@ files('a time may be spread over several columns', async () => {
   assert.match(await refusal('apart.csv', 'day\n2021-03-27\n', { time: ['day', 'clock'] }), /line 2: it has no clock/);
 });
 
-files('amounts in one currency are numbers, and mixed currencies stay text with a warning', async () => {
+files('amounts in one currency are numbers, and mixed currencies are refused', async () => {
   for (const [separator, written, values] of [
     [',', ['"£2,000.10"', '(£7.5)', '-£1', '£-2', ' £ (3.00)', '', '4'], [2000.1, -7.5, -1, -2, -3, '', 4]],
     [';', ['1.234,50\u00a0€', '-3,10 €'], [1234.5, -3.1]],
@@ -384,9 +465,7 @@ files('amounts in one currency are numbers, and mixed currencies stay text with 
     [',', ['$HOME', '$', '1$2'], ['$HOME', '$', '1$2']],
   ] as const)
     assert.equal(await column(written, { separator }), { values, warnings: [] });
-  const mixed = await column(['$5', '€5']);
-  assert.equal(mixed.values, ['$5', '€5']);
-  assert.match(mixed.warnings.join(), /column v stays text, because it mixes currencies: \$, €$/);
+  await assert.rejects(column(['$5', '€5']), /column v mixes the currencies \$ and €: set "columns"/);
 });
 
 files('a column without a name is kept if it has values', async () => {
