@@ -103,7 +103,7 @@ export interface WorkflowRun<Result = unknown> {
   readonly workflow: string;
   /** A run that is being undone is still `running`. `held`: it waits for a retry or a cancel. `not-started`: the key only has early events. */
   status: 'not-started' | 'running' | 'held' | 'done' | 'failed' | 'cancelled';
-  /** The handle's `get`, `get$` and `list` have it, and `stateOf` does not. A worker of an older release leaves it out. */
+  /** The handle's `get`, `get$` and `list` have it, and `stateOf` does not. */
   phase?: RunPhase | undefined;
   /** The workflow's `version` when the run began. */
   version?: number | undefined;
