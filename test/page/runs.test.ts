@@ -68,7 +68,8 @@ t("the page's health leads to a held run, whose timeline has its steps", async (
   await page.getByRole('link', { name: 'Show these runs' }).click();
   await page.getByRole('row', { name: 'responded with 502' }).getByRole('link', { name: 'uk/1' }).click();
   const changes = page.getByRole('region', { name: 'Timeline' }).locator('.changes li');
-  for (const hasText of [/^invoiceDone/, /^ship.*502/, /Run held/]) await changes.filter({ hasText }).first().waitFor();
+  for (const hasText of [/^invoiceDone/, /^shipHeld after 1 attempt/, /Run held.*502/])
+    await changes.filter({ hasText }).first().waitFor();
   assert.is(await page.locator('.entry:has(.changes .problem) .dot.good').count(), 0);
   const steps = await page.getByRole('list', { name: 'Steps' }).textContent();
   assert.match(steps ?? '', /502 \(code 14\)Caused by: its gateway hung up \(code ECONNRESET\)/);
