@@ -123,7 +123,6 @@ const SEARCHES_MESSAGE =
   /(?:\bmessage|\bmessageOf\(\w+\)|\bString\(error\))\??\.(?:includes|startsWith|endsWith|indexOf|match|replace|split)\(|\.(?:test|exec)\((?:[\w.?]*\bmessage(?:Of)?\b|String\(error\))/;
 /** The files that may search a message, each with its reason. All others use `code`, so that we can reword our messages. */
 const MESSAGE_READERS: Readonly<Record<string, string>> = {
-  'core/compat/old-records.ts': 'earlier releases send no code',
   'core/events/envelope/json-change.ts': 'errors of V8',
   'core/events/results/redrive.ts': "the user's own filter",
   'core/hooks/context-log.ts': 'groups similar lines, whatever the wording, and fills their placeholders',

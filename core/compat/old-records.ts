@@ -1,4 +1,4 @@
-/** Reads small records and errors as earlier releases have stored or sent them. */
+/** Reads small records as earlier releases have stored them. */
 
 import type { DeadLetter, Delivery } from '../events/contracts.ts';
 import type { SegmentFacts } from '../events/log/partition/segment-checkpoint.ts';
@@ -24,14 +24,6 @@ export function parseMark(text: string) {
 export function hasFailedHere({ partition, cause }: DeadLetter): boolean {
   // Earlier releases gave the dead letter of a timer no partition, so its hook has to tell.
   return partition !== null || /^(handler|operator)/.test(cause.hook);
-}
-
-const WITHOUT_CODE = /^there is no pipeline (\S+) |^pipeline (\S+) does not handle topic /;
-
-/** Releases up to data format 9 send no code with the error for an unknown pipeline, and recognize ours by its first words too. */
-export function pipelineInMessage(error: unknown): string | undefined {
-  const found = error instanceof RangeError ? WITHOUT_CODE.exec(error.message) : null;
-  return found?.[1] ?? found?.[2];
 }
 
 /** A group's znode had a range of offsets that it had skipped with its end before its start. */

@@ -44,9 +44,7 @@ async function deploy(names: { readonly name: string; readonly formerly?: string
     ]) {
       const error = await assert.rejects(call(), RangeError);
       assert.equal([propertiesOf(error).code, unknownPipelineIn(error)], ['UNKNOWN_PIPELINE', 'other']);
-      // Earlier releases send and read only these words.
       assert.match(error.message, /^there is no pipeline other |^pipeline other does not handle topic /);
-      assert.is(unknownPipelineIn(new RangeError(error.message)), 'other');
     }
   };
   return { runtime, use };

@@ -1,9 +1,5 @@
-/**
- * The errors for a call that names the wrong pipeline. They come before the call has any effect, so it is safe to try another name.
- * Keep their first words: see `pipelineInMessage`.
- */
+/** The errors for a call that names the wrong pipeline. They come before the call has any effect, so it is safe to try another name. */
 
-import { pipelineInMessage } from '../../compat/old-records.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 
 const CODE = 'UNKNOWN_PIPELINE';
@@ -31,6 +27,5 @@ export function notPipelineOfTopic(pipeline: string, topic: string, hint: string
 /** The pipeline that one of these errors names. Undefined for any other error. */
 export function unknownPipelineIn(error: unknown): string | undefined {
   const { code, pipeline } = propertiesOf(error);
-  if (code !== undefined) return code === CODE ? String(pipeline) : undefined;
-  return pipelineInMessage(error);
+  return code === CODE ? String(pipeline) : undefined;
 }

@@ -93,7 +93,7 @@ export class RelayedMember implements OpenConsumer {
     }
   }
 
-  /** The first one starts the timer, because a reader of an older version sends none. */
+  /** The first one starts the timer. */
   onHeartbeat(longestGapMs: number): void {
     const tickMs = this.#sessionTimeoutMs / SESSION_TICKS;
     this.#silentTicksMax = Math.max(SESSION_TICKS, Math.ceil((2 * longestGapMs) / tickMs));
@@ -137,7 +137,7 @@ export class RelayedMember implements OpenConsumer {
     return true;
   }
 
-  /** A reader of an older version releases nothing, and is finished when it has acknowledged everything. */
+  /** A reader that has acknowledged everything is finished, even before it releases its partitions. */
   #checkFinished(): void {
     const awaited = this.#awaited;
     if (awaited === null) return;

@@ -64,7 +64,7 @@ export class HttpTransport implements Transport {
   }
 }
 
-/** `records` is left out unless it is needed, because earlier versions refuse it. */
+/** `records` is left out unless it is needed, which is rare. */
 function fieldsOf(topic: string, calls: readonly PublishCall[]): string {
   const lists = calls.map(({ json, text }) => (text === undefined ? json : withTextIn(json, text)));
   const fields = `"topic":${JSON.stringify(topic)},"calls":[${lists.join()}]`;

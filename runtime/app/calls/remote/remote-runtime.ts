@@ -388,7 +388,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     return isInTime;
   }
 
-  /** Another process may be an older version, which would store a counted id where its successor does not look. */
+  /** Only a call that stays in this process gets a counted id. */
   #newId(): string {
     if (this.#link.direct?.isOpen !== true) return randomUUID();
     this.#ids ??= new RequestIds(randomUUID);

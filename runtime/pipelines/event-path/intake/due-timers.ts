@@ -1,7 +1,7 @@
 /**
  * Sorts the due timers of the store into work, which goes to the scheduler, and the expiries of ended runs, which have a sweep (E445).
  *
- * The store has one index for both, because a build before 0.1.0 must find its expiries there. So each side has cursors of its own, and
+ * The store has one index for both, because an expiry is stored as a timer. So each side has cursors of its own, and
  * passes over the other side's entries.
  */
 

@@ -3,7 +3,7 @@
  *
  *     earlier events are handled ──▶ a page of ended runs ──▶ their waiting callers get responses ──▶ their owners delete them
  *
- * Unlike a cancel, it stores no decision, because 0.1.0 would misread that. So a crash leaves the remaining runs in place.
+ * Unlike a cancel, it stores no decision. So a crash leaves the remaining runs in place.
  */
 
 import { committedKey } from '../../../../core/events/entries/viewed-key.ts';
