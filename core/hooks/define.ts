@@ -15,7 +15,7 @@ import { checkConcurrency } from './concurrency.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyAccess, KeyChangesMatch, KeyDeclarations, KnownKey } from './key-access.ts';
 import type { Operator } from './operator.ts';
-import type { AttemptHooks, FullHooks, PluginHooks } from './plugin-hooks.ts';
+import type { PluginHooks } from './plugin-hooks.ts';
 import type { ChangeEffects } from './state-definition.ts';
 import type {
   FailureVerdict,
@@ -67,20 +67,16 @@ export interface Plugin {
   /** @internal The user's functions in its handler's definition. Two processes compare their text. */
   readonly functions?: readonly unknown[];
   /** Taps hooks, and subscribes to `app`. Called once on each thread that loads the plugin. Don't start other work here: use `hooks.start`. */
-  apply<Side extends string = 'caller'>(host: HostFor<Side>): void;
+  apply(host: PluginHost): void;
 }
 
-/** What a test's own host needs to call a plugin's `apply`. The runtime passes a `FullHost`. */
+/** The API that a plugin's `apply` receives. */
 export interface PluginHost {
   readonly hooks: PluginHooks;
   /** 'main', or 'handler' on a pool thread. Pool threads call only the `handler` hook. */
   readonly thread: 'main' | 'handler';
   readonly log: PluginLog;
-}
-
-/** The API that a plugin's `apply` receives. Its `hooks` also has the `AttemptHooks`. */
-export interface FullHost extends PluginHost {
-  readonly hooks: FullHooks;
+  readonly app: PluginApp;
 }
 
 /**
@@ -91,17 +87,6 @@ export interface FullHost extends PluginHost {
 export interface PluginApp {}
 
 /**
- * Gives the parameter of `apply` two types. For the plugin's author, `Side` is any string, so the host is a `FullHost` with `app`.
- * For code that calls `apply`, `Side` has its default, so a test may pass a smaller `PluginHost`.
- */
-type HostFor<Side extends string> = (Record<
-  string,
-  FullHost & { readonly hooks: AttemptHooks; readonly app: PluginApp }
-> & {
-  caller: FullHost | PluginHost;
-})[Side];
-
-/**
  * A plugin module's default export: a plugin, a plugin with options, or a function that takes options and returns a
  * plugin.
  */
@@ -110,14 +95,14 @@ export type PluginExport = Plugin | ConfiguredPlugin | ((options: unknown) => Pl
 /** A plugin with its own options. The runtime validates them with the schema before it calls `apply`. */
 export interface ConfiguredPlugin extends Omit<Plugin, 'apply'> {
   readonly options: StandardSchema;
-  apply<Side extends string = 'caller'>(host: HostFor<Side>, options: unknown): void;
+  apply(host: PluginHost, options: unknown): void;
 }
 
 /** The argument of `definePlugin`. */
 export interface PluginDefinition<Options> extends Omit<Plugin, 'apply'> {
   /** Validates the `options` of the plugin's entry in `plugins`, and fills in defaults. */
   readonly options: StandardSchema<unknown, Options>;
-  apply<Side extends string = 'caller'>(host: HostFor<Side>, options: Options): void;
+  apply(host: PluginHost, options: Options): void;
 }
 
 /** Defines a plugin that taps hooks, and takes no options. Add it to `plugins` in the configuration. */
@@ -134,7 +119,7 @@ export function definePlugin(definition: Plugin & { readonly options?: undefined
 export function definePlugin<Options>(definition: PluginDefinition<Options>): ConfiguredPlugin;
 export function definePlugin<Options>(definition: Plugin | PluginDefinition<Options>): Plugin | ConfiguredPlugin {
   // The runtime passes the output of this definition's schema, so the cast is safe.
-  return { ...definition, apply: (host: FullHost, options?: unknown) => definition.apply(host, options as Options) };
+  return { ...definition, apply: (host: PluginHost, options?: unknown) => definition.apply(host, options as Options) };
 }
 
 interface StepDefinition<Options> extends Pick<Plugin, 'engine' | 'requires'> {

@@ -61,10 +61,8 @@ export {
   EventClock,
   type EventClockRules,
   eventTimeMs,
-  observeTime,
   timeKey,
   timeOfKey,
-  watermark,
 } from '../events/operators/event-clock.ts';
 export type { StateStore } from '../events/operators/state-table.ts';
 export type { StepFlow } from '../events/plan/step-flow.ts';
@@ -123,7 +121,6 @@ export {
   defineOperator,
   definePlugin,
   definePropagator,
-  type FullHost,
   type GeneratorDefinition,
   type HandlerDefinition,
   type OperatorDefinition,
@@ -150,14 +147,11 @@ export type { GroupListing, ListedMember, ListedOffset, ListedReader, TopicAddre
 export type { Discard, Operator, OperatorOutput, OperatorScope, TickScope } from './operator.ts';
 export { markAsOwn } from './own-handles.ts';
 export type {
-  AttemptHooks,
   BatchInfo,
   CallContext,
   EnterContext,
-  FullHooks,
   KeyProblem,
   LifecycleInfo,
-  NamedTap,
   PluginHooks,
   StepTaps,
   Tap,

@@ -82,6 +82,25 @@ export interface PluginHooks {
    * handler is created. Each plugin can add one context; the first plugin loaded is outermost. Errors are reported.
    */
   readonly callContext: Tap<[], CallContext>;
+  /**
+   * Called when a job has failed or a run is held: that is, when a key gets the label `problem`, or that label's value changes. It is
+   * called after the commit, in the process that has the key, so a crash in between loses the call. Sync, in load order, read-only.
+   * Errors are reported.
+   */
+  readonly problem: Tap<[KeyProblem], void>;
+
+  /**
+   * Called when an attempt of your code begins, with its event as `handling` or `callContext` gets it. For a handler's events and timers,
+   * and for `run`, it comes late: just before `attempted`. It runs on the main thread of the process that makes the attempt. Sync, in load
+   * order, read-only. Errors are reported.
+   */
+  readonly attempting: Tap<[attempt: AttemptInfo, event: CloudEvent], void>;
+  /** Called once for each `attempting`, in the same way, when the outcome is known. */
+  readonly attempted: Tap<[attempt: EndedAttempt, event: CloudEvent], void>;
+  /** Like `callContext`, for the attempts whose `attempting` is on time: those of tasks, jobs, steps, consumers and `mapAsync`. */
+  readonly attemptContext: Tap<[], AttemptContext>;
+  /** @internal Called after the commit that ends a job or a run, while attempts are watched. */
+  readonly runEnded: Tap<[pipeline: string, status: string], void>;
 }
 
 /** Lets a plugin run each call of a handler in a context, such as a trace. */
@@ -101,57 +120,14 @@ export interface CallContext {
 /** Calls `call` once inside the context that `value` describes, and returns its result. */
 export type EnterContext = <Result>(value: unknown, call: () => Result) => Result;
 
-/** The side of a hook that plugins see. */
+/** The side of a hook that plugins see. It also takes `tap(name, fn)`, as in tapable. Errors name the plugin, so the name has no effect. */
 export interface Tap<Arguments extends readonly unknown[], Result> {
-  /** @throws Error if called after plugins have finished loading */
-  tap(fn: (...args: Arguments) => Result): void;
-}
-
-/** A `Tap` that also takes `tap(name, fn)`, as in tapable. Errors name the plugin, so the name has no effect. */
-export interface NamedTap<Arguments extends readonly unknown[], Result> extends Tap<Arguments, Result> {
   /** @throws Error if called after plugins have finished loading */
   tap(
     ...given:
       | [fn: (...args: Arguments) => Result]
       | [name: string | { readonly name: string }, fn: (...args: Arguments) => Result]
   ): void;
-}
-
-type NamedTaps = {
-  readonly [Name in keyof PluginHooks]: PluginHooks[Name] extends StepTaps<infer Step>
-    ? NamedStepTaps<Step>
-    : PluginHooks[Name] extends Tap<infer Arguments, infer Result>
-      ? NamedTap<Arguments, Result>
-      : never;
-};
-
-interface NamedStepTaps<Step> {
-  for(name: string): NamedTap<[], StepRecipe<Step>>;
-}
-
-/** The hooks that a plugin gets: `PluginHooks`, each as a `NamedTap`, and `problem`. */
-export interface FullHooks extends NamedTaps {
-  /**
-   * Called when a job has failed or a run is held: that is, when a key gets the label `problem`, or that label's value changes. It is
-   * called after the commit, in the process that has the key, so a crash in between loses the call. Sync, in load order, read-only.
-   * Errors are reported.
-   */
-  readonly problem: NamedTap<[KeyProblem], void>;
-}
-
-/**
- * The hooks that see each call of your code. They run on the main thread of the process that makes the attempt. Their second argument
- * is the attempt's event, as `handling` or `callContext` gets it. Sync, in load order, read-only. Errors are reported.
- */
-export interface AttemptHooks {
-  /** Called when an attempt begins. For a handler's events and timers, and for `run`, it comes late: just before `attempted`. */
-  readonly attempting: NamedTap<[attempt: AttemptInfo, event: CloudEvent], void>;
-  /** Called once for each `attempting`, when the outcome is known. */
-  readonly attempted: NamedTap<[attempt: EndedAttempt, event: CloudEvent], void>;
-  /** Like `callContext`, for the attempts whose `attempting` is on time: those of tasks, jobs, steps, consumers and `mapAsync`. */
-  readonly attemptContext: NamedTap<[], AttemptContext>;
-  /** @internal Called after the commit that ends a job or a run, while attempts are watched. */
-  readonly runEnded?: NamedTap<[pipeline: string, status: string], void>;
 }
 
 /** What the hook `problem` receives. */
@@ -375,7 +351,7 @@ export class HookTable {
   }
 
   /** Creates the hooks that one plugin taps. */
-  tapsFor(plugin: string, appProblem?: () => string | undefined): FullHooks & AttemptHooks {
+  tapsFor(plugin: string, appProblem?: () => string | undefined): PluginHooks {
     const life: PluginLife = { isOver: false, claims: [], health: null, callContext: null, done: new Set(), stops: [] };
     life.appProblem = appProblem;
     this.#lives.set(plugin, life);
@@ -498,7 +474,7 @@ export class HookTable {
     }
   }
 
-  #stepTaps<Step>(plugin: string, life: PluginLife, table: StepTable<Step>): NamedStepTaps<Step> {
+  #stepTaps<Step>(plugin: string, life: PluginLife, table: StepTable<Step>): StepTaps<Step> {
     return {
       for: (name) =>
         this.#valueTap(plugin, `${table.kind} ${name}`, (fn) => {
@@ -516,7 +492,7 @@ export class HookTable {
     life: PluginLife,
     hook: string,
     attach: Attach<Arguments, void>,
-  ): NamedTap<Arguments, void> {
+  ): Tap<Arguments, void> {
     return this.#tap(plugin, hook, (fn) =>
       attach((...args) => {
         if (this.#hears(plugin, life)) this.#reported(plugin, hook, () => this.watchResult(plugin, hook, fn(...args)));
@@ -529,7 +505,7 @@ export class HookTable {
     plugin: string,
     hook: string,
     attach: Attach<Arguments, Result>,
-  ): NamedTap<Arguments, Result> {
+  ): Tap<Arguments, Result> {
     return this.#tap(plugin, hook, (fn) =>
       attach((...args) => {
         const result = fn(...args);
@@ -544,7 +520,7 @@ export class HookTable {
     plugin: string,
     life: PluginLife,
     { stage, failure }: { readonly stage: LifecycleName; readonly failure: 'fatal' | 'reported' },
-  ): NamedTap<[LifecycleInfo], void | Promise<void>> {
+  ): Tap<[LifecycleInfo], void | Promise<void>> {
     // When a stage ends, it has called the taps of every plugin that was loaded at the time.
     const isOnce = failure === 'fatal';
     return this.#tap(plugin, stage, (fn) => {
@@ -567,7 +543,7 @@ export class HookTable {
     plugin: string,
     hook: string,
     attach: Attach<Arguments, Result>,
-  ): NamedTap<Arguments, Result> {
+  ): Tap<Arguments, Result> {
     const life = this.#lives.get(plugin);
     return {
       tap: (...given) => {

@@ -134,3 +134,22 @@ export function canonicalJson(value: unknown): string {
     return Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1)));
   });
 }
+
+/**
+ * Compares two JSON values, several times as fast as by their text. The order of properties does not count. An instance of a class, such as
+ * a `Date`, equals nothing.
+ */
+export function isSameJson(a: unknown, b: unknown): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return a === b;
+  if (Array.isArray(a) && Array.isArray(b))
+    return a.length === b.length && b.every((one, at) => isSameJson(a[at], one));
+  if (!isPlain(a) || !isPlain(b)) return false;
+  for (const name in b) if (!Object.hasOwn(a, name) || !isSameJson(a[name], b[name])) return false;
+  return Object.keys(a).length === Object.keys(b).length;
+}
+
+/** Under Jest, plain objects have the `Object.prototype` of another realm. */
+function isPlain(value: object): value is Readonly<Record<string, unknown>> {
+  const prototype = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+}

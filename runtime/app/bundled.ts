@@ -34,7 +34,6 @@ const MAIN_ENTRY: Record<keyof typeof import('./index.ts'), unknown> = {
   // Any call starts an app.
   defineApp: () =>
     new Proxy({}, { get: (_, name) => (typeof name === 'string' && name !== 'then' ? refuse : undefined) }),
-  joinRuntime: async () => refuse(),
   start: async () => refuse(),
   Runtime: refuse,
 };

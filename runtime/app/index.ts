@@ -108,5 +108,4 @@ export type { EnsembleState } from './services/ensemble/ensemble.ts';
 export type { EventsOptions, Gap } from './services/observers/typed-events.ts';
 export { type App, defineApp } from './start/define-app/define-app.ts';
 export type { AppOptions, AppStartOptions } from './start/define-app/definition.ts';
-export { type JoinedRuntime, type JoinOptions, joinRuntime, type Role } from './start/join/join-runtime.ts';
 export { type ReadyReport, type StartOptions, start } from './start/start-runtime.ts';

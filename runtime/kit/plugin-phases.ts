@@ -68,7 +68,7 @@ export function hasMadeApp(path: string): boolean {
   });
 }
 
-/** For `start` and `joinRuntime`. An app asks the inspector instead of starting. */
+/** For `start`. An app asks the inspector instead of starting. */
 export function refuseStartDuringCheck(): void {
   if (phases.inspector !== undefined)
     throw new Error('no runtime may start during a check: name a module that only exports your workflows');

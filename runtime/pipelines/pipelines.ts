@@ -67,7 +67,7 @@ import { windDown } from './lifecycle/wind-down.ts';
 import { KeyOperations } from './operations/keys/key-operations.ts';
 import type { TimelineOptions } from './operations/keys/timelines.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
-import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
+import { Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
 import { InputsTopic } from './streams/inputs/inputs-topic.ts';
 
@@ -471,31 +471,9 @@ export class Pipelines {
     return this.#running.admits(topic, by);
   }
 
-  // The API reference has listed these, so programs may call them.
-
   /** @internal */
   hasState(pipeline: string): boolean {
     return this.keys.hasState(pipeline);
-  }
-
-  /** @internal */
-  emittedTo(pipeline: string): readonly string[] {
-    return this.services.topics.emittedTo(pipeline);
-  }
-
-  /** @internal */
-  get heldFor(): string | null {
-    return this.lock.heldFor;
-  }
-
-  /** @internal */
-  keysWithTimeline(start: string, limit: number): Promise<readonly string[]> {
-    return this.keys.keysWithTimeline(start, limit);
-  }
-
-  /** @internal */
-  followPauses(data: Uint8Array | null): void {
-    this.lifecycle.followPauses(data);
   }
 
   /** @internal */
@@ -506,16 +484,6 @@ export class Pipelines {
   /** @internal */
   withdraw(pipeline: string): Promise<void> {
     return this.lifecycle.withdraw(pipeline);
-  }
-
-  /** @internal */
-  hold(reason: string, options: HoldOptions): Promise<void> {
-    return this.maintenance.hold(reason, options);
-  }
-
-  /** @internal */
-  endHold(): Promise<void> {
-    return this.maintenance.endHold();
   }
 
   /** @internal */

@@ -3,10 +3,11 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import { joinRuntime, start } from 'threadkeeper';
+import { start } from 'threadkeeper';
 import { JoinFolder } from '../../runtime/app/data/directory/join-folder.ts';
 import { refuseIfInUse } from '../../runtime/kit/files/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { failure, MOCK_ENV, MockBucket } from '../support/mock-bucket.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';

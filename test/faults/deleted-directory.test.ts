@@ -2,8 +2,9 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { defineHandler } from '../../core/hooks/index.ts';
-import { joinRuntime, type Runtime, type StartOptions, start } from '../../runtime/app/index.ts';
+import { type Runtime, type StartOptions, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

@@ -34,7 +34,7 @@ t('every export has a description, and docs/api is up to date', async () => {
 t('each page begins with its main names, and shows neither unnamed parameters nor wiring', () => {
   for (const [name, page] of readPages(API_DIRECTORY)) {
     if (name !== 'README.md') assert.ok(/^# .*\n\n\| start with /.test(page), `${name} has no introduction`);
-    assert.equal(page.match(/__namedParameters|# (?:handOverBackup|addEntryPoint|lend|followPauses)\(/g), null, name);
+    assert.equal(page.match(/__namedParameters|# (?:lend|betweenReloads)\(/g), null, name);
   }
 });
 

@@ -1,6 +1,6 @@
 /** Joins a data directory with the configuration in its working directory, prints its roles, and stops at SIGTERM. */
 
-import { joinRuntime } from 'threadkeeper';
+import { joinRuntime } from '../support/join-runtime.ts';
 
 const runtime = await joinRuntime();
 process.on('SIGTERM', () => void runtime.stop());

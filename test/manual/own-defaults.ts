@@ -12,6 +12,7 @@ import { loadConfig } from '../../runtime/app/config/load.ts';
 import { adjustFor } from '../../runtime/app/start/define-app/app-config.ts';
 import { ENSEMBLE_SETTINGS } from '../../runtime/ensemble/replica/ensemble-config.ts';
 import { HANDLER_SETTINGS, TOPIC_SETTINGS } from '../../runtime/pipelines/base/config/pipeline-config.ts';
+import { hostOn } from '../support/plugin-host.ts';
 
 export interface OwnDefault {
   readonly field: Field<unknown>;
@@ -44,7 +45,7 @@ function defaultsOfDefinition(where: string, plugin: Plugin): readonly OwnDefaul
   const hooks = new HookTable((error) => {
     throw error;
   });
-  plugin.apply({ hooks: hooks.tapsFor(plugin.name), thread: 'main', log: { info: () => {}, warn: () => {} } });
+  plugin.apply(hostOn(hooks, plugin.name));
   const recipe = hooks.handler.recipeOf(plugin.name);
   return [
     ...differing(where, HANDLER_SETTINGS, { ...recipe?.defaults, concurrency: recipe?.concurrency }),

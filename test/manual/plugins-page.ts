@@ -13,6 +13,7 @@ import type { StandardSchema } from '../../core/kit/standard-schema.ts';
 import { importDefault } from '../../runtime/kit/default-export.ts';
 import { unpacked } from '../../runtime/kit/unpacked.ts';
 import { builtInNames, builtInUrl } from '../../runtime/pipelines/base/plugins/built-in.ts';
+import { hostOn } from '../support/plugin-host.ts';
 import { withValues } from './values.ts';
 
 export interface BuiltIn {
@@ -84,7 +85,7 @@ async function readPlugin({ kind, name }: Pick<BuiltIn, 'kind' | 'name'>): Promi
   const hooks = new HookTable((error) => {
     throw error;
   });
-  plugin.apply({ hooks: hooks.tapsFor(name), thread: 'main', log: { info: () => {}, warn: () => {} } });
+  plugin.apply(hostOn(hooks, name));
   const source = fileURLToPath(unpacked(url).replace('/dist/', '/').replace(/\.js$/, '.ts'));
   const code = readFileSync(source, 'utf8');
   const [, header = ''] = /^\/\*\*\n([\s\S]*?)\n \*\/$/m.exec(code) ?? [];

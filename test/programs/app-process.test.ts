@@ -331,7 +331,7 @@ t(
 );
 
 t("a shutdown says so while a job's result holds it up, and so does a guest's stop", async () => {
-  const host = run(`import { joinRuntime } from '${import.meta.resolve('threadkeeper')}';
+  const host = run(`import { joinRuntime } from '${import.meta.resolve('../support/join-runtime.js')}';
     import { defineJob, runsOf } from '${import.meta.resolve('threadkeeper/workflow')}';
     const later = defineJob({ name: 'later', run() {} });
     let caller;

@@ -3,11 +3,12 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { joinRuntime, type Runtime, start } from 'threadkeeper';
+import { type Runtime, start } from 'threadkeeper';
 import { plainRecord } from 'threadkeeper/plugin';
 import { startTestEnsemble } from 'threadkeeper/testing';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { readingsOf, writeMeters } from '../support/meters.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

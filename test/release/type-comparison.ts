@@ -118,8 +118,6 @@ export class TypeComparison {
     this.#compared.add(key);
     if (place.use !== 'fake') this.#reached.add(old);
     if (this.#compareAsGeneric(old, now, place)) return;
-    // A type like `HostFor<Side>` gives new members to a plugin, and does not ask them of a program that calls the plugin.
-    if (old.isIndexedAccessType() && place.use !== 'output') return;
     if (isObject(old)) this.#compareObjects(old, now, place);
     else this.#compareLists(operandsOf(old), operandsOf(now), place);
   }

@@ -2,12 +2,13 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { type App, type AppOptions, defineApp, joinRuntime } from 'threadkeeper';
+import { type App, type AppOptions, defineApp } from 'threadkeeper';
 import { defineGenerator, defineHandler, defineZnode } from 'threadkeeper/plugin';
 import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { failure, MOCK_ENV, MockBucket, type MockRequest } from '../support/mock-bucket.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';

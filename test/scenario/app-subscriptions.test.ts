@@ -3,10 +3,11 @@
 import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { firstValueFrom, type Observable, repeat, retry, Subject } from 'rxjs';
-import { type App, type AppOptions, defineApp, joinRuntime } from 'threadkeeper';
+import { type App, type AppOptions, defineApp } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 import { defineJob } from 'threadkeeper/workflow';
 import { eventually } from '../support/eventually.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

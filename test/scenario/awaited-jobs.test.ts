@@ -3,9 +3,10 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { ClientRequest } from 'node:http';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
-import { defineApp, joinRuntime } from '../../runtime/app/index.ts';
+import { defineApp } from '../../runtime/app/index.ts';
 import { testTopology } from '../../runtime/app/testing.ts';
 import { UnhandledEvents } from '../../runtime/pipelines/keys/unhandled/unhandled-events.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

@@ -2,9 +2,10 @@
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { bufferCount, concatMap, firstValueFrom, retry, take, tap, toArray } from 'rxjs';
-import { defineApp, joinRuntime, type Runtime, start } from 'threadkeeper';
+import { defineApp, type Runtime, start } from 'threadkeeper';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 

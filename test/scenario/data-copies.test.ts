@@ -3,11 +3,12 @@
 import { defineHandler, defineTopic, defineZnode } from '../../core/hooks/index.ts';
 import { defineJob, defineWorkflow, runsOf } from '../../plugins/workflow/index.ts';
 import { connectRuntime } from '../../runtime/app/calls/remote/remote-runtime.ts';
-import { type App, defineApp, joinRuntime, type RuntimeOperations } from '../../runtime/app/index.ts';
+import { type App, defineApp, type RuntimeOperations } from '../../runtime/app/index.ts';
 import { testTopology } from '../../runtime/app/testing.ts';
 import { threadBudget } from '../../runtime/kit/thread-memory.ts';
 import { collect } from '../support/collect.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

@@ -9,7 +9,6 @@ import {
   type AppOptions,
   type Configuration,
   defineApp,
-  joinRuntime,
   NonRetryableError,
   start,
 } from 'threadkeeper';
@@ -19,6 +18,7 @@ import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
 import { eventually } from '../support/eventually.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

@@ -1,12 +1,13 @@
 /** Deploys of an app in which jobs, workflows and handlers go missing, return, or reach the web process first. */
 
-import { type App, defineApp, joinRuntime, start } from 'threadkeeper';
+import { type App, defineApp, start } from 'threadkeeper';
 import { defineHandler, type Plugin } from 'threadkeeper/plugin';
 import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { PAYMENT } from '../support/schemas.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';

@@ -1,9 +1,10 @@
 /** `get` after `send` on real runtimes, in each role. `workflow/fresh-run` has the cases in which it must not wait. */
 
 import { defineWorkflow, type RunsRuntime, runsOf } from '../../plugins/workflow/index.ts';
-import { type App, defineApp, joinRuntime } from '../../runtime/app/index.ts';
+import { type App, defineApp } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

@@ -5,7 +5,7 @@ import { renameSync } from 'node:fs';
 import http from 'node:http';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
-import { ConfigError, type Configuration, type JoinedRuntime, joinRuntime, type Runtime, start } from 'threadkeeper';
+import { ConfigError, type Configuration, type Runtime, start } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 import type { TopicMove } from '../../core/events/move/topic-moves.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
@@ -13,6 +13,7 @@ import { JOIN_FOLDER } from '../../runtime/app/data/directory/data-directories.t
 import { lockDirectory } from '../../runtime/kit/files/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun, findFreePorts } from '../support/free-ports.ts';
+import { type JoinedRuntime, joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

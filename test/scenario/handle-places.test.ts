@@ -2,8 +2,9 @@
 
 import { join } from 'node:path';
 import { defineJob } from '../../plugins/workflow/index.ts';
-import { defineApp, joinRuntime } from '../../runtime/app/index.ts';
+import { defineApp } from '../../runtime/app/index.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { type KafkaSite, openKafkaSite } from '../support/kafka-site.ts';
 import { assert, suite } from '../support/suite.ts';
 import { unchecked } from '../support/unchecked.ts';

@@ -22,9 +22,6 @@ import {
   ConfigError,
   type Configuration,
   DirectoryInUseError,
-  type JoinedRuntime,
-  type JoinOptions,
-  joinRuntime,
   PluginError,
   RuntimeConnectionError,
   start,
@@ -39,6 +36,7 @@ import { shortPathOf } from '../../runtime/kit/admin/admin-sockets.ts';
 import { lockDirectory } from '../../runtime/kit/files/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
+import { type JoinedRuntime, type JoinOptions, joinRuntime } from '../support/join-runtime.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -402,13 +400,13 @@ t('a guest with an incompatible version gets an error that says so', async () =>
   assert.match(String(await failureOf(joinHere())), `incompatible versions: process ${process.pid}`);
 });
 
-t('start on a directory in use names joinRuntime, also when its ports are taken, and guests can join it', async () => {
+t('start on a directory in use names defineApp, also when its ports are taken, and guests can join it', async () => {
   const config = configOf(undefined, { ensemble: { clientPort: await findFreePortRun(1), replicas: 1, dataDir } });
   const first = await start({ config });
   endings.push(() => first.stop());
   const failure = await failureOf(start({ config }));
   assert.instance(failure, DirectoryInUseError);
-  assert.match(String(failure), /data directory .* is in use by .*joinRuntime/);
+  assert.match(String(failure), /data directory .* is in use by .*defineApp/);
   assert.not.ok(existsSync(join(dataDir, '.join')));
   const guest = await joinHere(config);
   assert.is(await guest.request('visits', VISIT), 1);

@@ -1,10 +1,11 @@
 /** Old and new versions share a data directory while a deploy renames their pipeline. */
 
-import { type Configuration, defineApp, type JoinedRuntime, joinRuntime } from 'threadkeeper';
+import { type Configuration, defineApp } from 'threadkeeper';
 import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { unknownPipelineIn } from '../../core/events/results/unknown-pipeline.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
+import { type JoinedRuntime, joinRuntime } from '../support/join-runtime.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

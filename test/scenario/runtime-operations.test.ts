@@ -4,7 +4,6 @@ import {
   type CloudEvent,
   type Configuration,
   defineApp,
-  joinRuntime,
   NonRetryableError,
   type ReadyReport,
   type RuntimeOperations,
@@ -16,6 +15,7 @@ import { testTopology } from 'threadkeeper/testing';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('scenario/runtime-operations');

@@ -1,10 +1,11 @@
 /** A joined process without pipelines, beside workers that come, fail and go. */
 
 import { join } from 'node:path';
-import { type JoinedRuntime, joinRuntime, start } from 'threadkeeper';
+import { start } from 'threadkeeper';
 import { defineHandler, definePropagator } from 'threadkeeper/plugin';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
+import { type JoinedRuntime, joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

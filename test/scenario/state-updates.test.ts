@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { finalize, lastValueFrom, type Observable } from 'rxjs';
-import { defineApp, joinRuntime, type Runtime, type StateUpdate, type StateUpdatesOptions, start } from 'threadkeeper';
+import { defineApp, type Runtime, type StateUpdate, type StateUpdatesOptions, start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
 import { defineHandler } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
@@ -12,6 +12,7 @@ import { Prng } from '../simulation/prng.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

@@ -8,6 +8,7 @@ import { HookTable } from '../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../core/hooks/steps.ts';
 import { checkOptions } from '../../runtime/pipelines/base/plugins/check-options.ts';
 import { makeBench } from './plugin-bench.ts';
+import { hostOn } from './plugin-host.ts';
 
 export interface OperatorBench {
   readonly state: StateTable;
@@ -35,7 +36,7 @@ export async function operatorBench(
 ): Promise<OperatorBench> {
   const bench = makeBench();
   const table = new HookTable((error) => bench.lines.push(error.message));
-  plugin.apply({ hooks: table.tapsFor(plugin.name), thread: 'main', log: bench.context.log });
+  plugin.apply(hostOn(table, plugin.name, bench.context.log));
   table.seal();
   const recipe = table.operator.recipeOf(plugin.name);
   if (recipe === null) throw new Error(`${plugin.name} makes no operator`);

@@ -5,6 +5,7 @@ import { HookTable } from '../../core/hooks/plugin-hooks.ts';
 import type { Clock, Generator, Handler, Propagator, StepContext, StepRecipe } from '../../core/hooks/steps.ts';
 import { VirtualClock } from '../../runtime/app/testing.ts';
 import { checkOptions } from '../../runtime/pipelines/base/plugins/check-options.ts';
+import { hostOn } from './plugin-host.ts';
 
 const PLACE = { origin: 'test', key: 'options' };
 
@@ -27,7 +28,7 @@ export function makeBench(directory = '.'): Bench {
 
 function tableWith(plugin: Plugin, { context }: Bench): HookTable {
   const table = new HookTable((error) => context.log.warn(error.message));
-  plugin.apply({ hooks: table.tapsFor(plugin.name), thread: 'main', log: context.log });
+  plugin.apply(hostOn(table, plugin.name, context.log));
   table.seal();
   return table;
 }

@@ -3,6 +3,7 @@
  * get the event that the steps have made, because its attributes are added as headers (`passed-record.ts`).
  */
 
+import { isSameJson } from '../../kit/json-text.ts';
 import {
   type CarriedRecord,
   carriedBy,
@@ -15,7 +16,6 @@ import {
 } from './carried-record.ts';
 import type { CloudEvent } from './envelope.ts';
 import { NULL_DATA, TYPES } from './kafka-binding.ts';
-import { isSameJson } from './passed-record.ts';
 
 /** No topic has this name. So no event equals the record by itself, and it gets its attributes and a timestamp when it is written. */
 const FORWARDED = { topic: '(forwarded)', partition: 0, offset: 0, timeMs: null };

@@ -9,6 +9,7 @@
  */
 
 import { isoTime } from '../../kit/iso-time.ts';
+import { isSameJson } from '../../kit/json-text.ts';
 import {
   type CarriedRecord,
   carriedBy,
@@ -197,21 +198,6 @@ function changesOf(event: CloudEvent, record: UnpackedRecord): ReadonlySet<strin
 
 function isData(name: string): boolean {
   return name === DATA || name === 'data_base64';
-}
-
-/** Several times as fast as comparing their JSON. @param parsed  from `JSON.parse` */
-export function isSameJson(value: unknown, parsed: unknown): boolean {
-  if (typeof parsed !== 'object' || parsed === null || typeof value !== 'object' || value === null) {
-    return value === parsed;
-  }
-  if (Object.getPrototypeOf(value) !== Object.getPrototypeOf(parsed)) return false;
-  if (Array.isArray(parsed)) {
-    const list = value as readonly unknown[];
-    return list.length === parsed.length && parsed.every((one, at) => isSameJson(list[at], one));
-  }
-  const [fields, others] = [value as Readonly<Record<string, unknown>>, parsed as Readonly<Record<string, unknown>>];
-  for (const name in others) if (!isSameJson(fields[name], others[name])) return false;
-  return Object.keys(fields).length === Object.keys(others).length;
 }
 
 /** In binary mode, or without CloudEvents headers. */

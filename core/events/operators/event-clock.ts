@@ -244,32 +244,6 @@ function limitsOf(state: StateStore): Readonly<TimeLimits> {
   return state.limits ?? NO_LIMITS;
 }
 
-/**
- * Updates the watermark with an event's time. @returns the watermark, -Infinity before the first event
- * @deprecated Use `EventClock`. This function mistakes a backlog for idle time, and trusts every sender's clock.
- */
-export function observeTime(state: StateStore, timeMs: number, nowMs: number, rules: EventClockRules): number {
-  const before = seenIn(state);
-  // Written for newer events only, because an unchanged table needs no commit.
-  if (before === null || timeMs > before.newestMs) {
-    const floorMs = watermark(state, nowMs, rules);
-    const isAhead = floorMs > timeMs - rules.outOfOrderMs;
-    state.put(CLOCK_ENTRY, isAhead ? [timeMs, nowMs, floorMs] : [timeMs, nowMs]);
-  }
-  return watermark(state, nowMs, rules);
-}
-
-/** The current watermark. @deprecated Use `EventClock`. */
-export function watermark(state: StateStore, nowMs: number, { outOfOrderMs, idleMs }: EventClockRules): number {
-  const seen = seenIn(state);
-  if (seen === null) return Number.NEGATIVE_INFINITY;
-  // The clock was set back. Idle time counts from here, or the last windows would stay open until the clock has caught up.
-  if (idleMs !== null && nowMs < seen.atMs) store(state, { ...seen, atMs: nowMs });
-  const idleForMs = nowMs - seen.atMs;
-  const passedMs = idleMs === null || idleForMs < idleMs ? 0 : idleForMs;
-  return Math.max(seen.floorMs, seen.newestMs + passedMs - outOfOrderMs);
-}
-
 /** @internal Joins the stored clocks of two partitions. The higher watermark counts, so that no closed window opens again. */
 export function laterClock(own: unknown, other: unknown, outOfOrderMs: number): unknown {
   const both = [decoded(own), decoded(other)].filter((one) => one !== null);

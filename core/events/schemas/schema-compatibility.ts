@@ -12,6 +12,7 @@
  * Source: JSON Schema, draft-04 to 2020-12, as ajv applies it; the names are those of Confluent's Schema Registry.
  */
 
+import { isSameJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import {
   asSchema,
@@ -30,7 +31,6 @@ import {
   type DataType,
   isMultipleOf,
   type SchemaConstraints,
-  sameJson,
   typesIn,
   typesOf,
   valuesIn,
@@ -38,7 +38,6 @@ import {
 import { patternOf } from './schema-pattern.ts';
 
 export type { JsonSchema } from './schema-document.ts';
-export { sameJson } from './schema-facts.ts';
 
 export type Compatibility = 'none' | 'backward' | 'forward' | 'full';
 
@@ -247,7 +246,7 @@ function valueRefusals(reader: Keywords, { facts, at }: SchemaLocation): readonl
   if (lists.length === 0) return [];
   const writes = valuesIn(facts);
   if (writes === null) return [`${at}: only certain values are accepted now, others were before`];
-  const isAdmitted = (value: unknown) => lists.every((list) => list.some((one) => sameJson(one, value)));
+  const isAdmitted = (value: unknown) => lists.every((list) => list.some((one) => isSameJson(one, value)));
   return writes.filter((value) => !isAdmitted(value)).map((value) => `${at}: ${JSON.stringify(value)} is not accepted`);
 }
 
@@ -387,10 +386,10 @@ function isWordForWord(name: string, reader: Keywords, { facts }: SchemaLocation
 
 /** Equal text means the same if the drafts are the same, and the targets of its references too. */
 function sameWords(name: string, [a, b]: readonly [unknown, unknown], { reader, writer }: Comparison): boolean {
-  if (!sameJson(a, b)) return false;
+  if (!isSameJson(a, b)) return false;
   if (typeof a === 'object' && reader.draft !== writer.draft) return false;
   const refers = /"\$(?:ref|dynamicRef|recursiveRef)"/.test(JSON.stringify({ [name]: a }));
-  return !refers || sameJson(reader.root, writer.root);
+  return !refers || isSameJson(reader.root, writer.root);
 }
 
 function mayBe(type: DataType, facts: SchemaConstraints): boolean {

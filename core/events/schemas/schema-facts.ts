@@ -5,7 +5,7 @@
  * Uses only what a fact says explicitly, so every answer holds whatever else the schemas contain.
  */
 
-import { canonicalJson } from '../../kit/json-text.ts';
+import { isSameJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { isKeywords, type Keywords } from './schema-document.ts';
 
@@ -97,7 +97,7 @@ function valueLists(facts: SchemaConstraints): readonly (readonly unknown[])[] {
 }
 
 function holds(list: readonly unknown[], value: unknown): boolean {
-  return list.some((one) => sameJson(one, value));
+  return list.some((one) => isSameJson(one, value));
 }
 
 function typeOfValue(value: unknown): DataType {
@@ -105,9 +105,4 @@ function typeOfValue(value: unknown): DataType {
   if (Array.isArray(value)) return 'array';
   if (typeof value === 'number') return Number.isInteger(value) ? 'integer' : 'fraction';
   return typeof value as 'boolean' | 'object' | 'string';
-}
-
-/** Equal as JSON, whatever the order of keys. */
-export function sameJson(a: unknown, b: unknown): boolean {
-  return canonicalJson(a) === canonicalJson(b);
 }

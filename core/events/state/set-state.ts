@@ -3,6 +3,7 @@
  * offset and no producer can forge it.
  */
 
+import { isSameJson } from '../../kit/json-text.ts';
 import type { Delivery } from '../contracts.ts';
 import type { EventInit } from '../envelope/envelope.ts';
 import type { KeyChange } from './key-record.ts';
@@ -39,12 +40,4 @@ export function setEventOf(key: string, data: StateChange): EventInit {
 /** False for a published event of this type, also after a redrive. */
 export function isSet({ offset, event }: Delivery): boolean {
   return offset < 0 && event.type === SET_EVENT && event.redriveof === undefined;
-}
-
-/** Compares JSON values. The order of properties does not count. */
-export function isSameJson(a: unknown, b: unknown): boolean {
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return a === b;
-  const entries = Object.entries(a);
-  if (Array.isArray(a) !== Array.isArray(b) || entries.length !== Object.keys(b).length) return false;
-  return entries.every(([name, value]) => Object.hasOwn(b, name) && isSameJson(value, Reflect.get(b, name)));
 }

@@ -7,7 +7,6 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { copyGiven } from '../../../core/events/envelope/data-copy.ts';
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
-import type { WantedPipeline } from '../../../core/events/plan/catalog.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import {
   type EventInitOf,
@@ -64,7 +63,6 @@ import type { RuntimeStatus } from '../services/health/runtime-status.ts';
 import { type EventsOptions, typedEvents } from '../services/observers/typed-events.ts';
 import type { AllProcesses } from '../services/processes/all-processes.ts';
 import type { StartContext } from './parts/part.ts';
-import type { EntryPoint } from './parts/ports-part.ts';
 import type { LastCalls, RuntimeParts, StopMode } from './parts/runtime-parts.ts';
 
 /** Client options, plus where reads are served. */
@@ -422,7 +420,7 @@ export class Runtime extends CoordinatedOperations {
     return this.#close(this.#keepsBacklog ? 'stop' : 'drain');
   }
 
-  /** @internal Used by `joinRuntime`. Like `stop`. */
+  /** @internal Used when processes share a data directory. Like `stop`. */
   stopAfter(lastCalls: LastCalls | undefined): Promise<boolean> {
     this.#parts.lastCalls = lastCalls;
     return this.stop();
@@ -489,11 +487,6 @@ export class Runtime extends CoordinatedOperations {
   // The API reference has listed these, so programs may call them.
 
   /** @internal */
-  async compare(pipelines: readonly WantedPipeline[]) {
-    return await this.catalog.compare(pipelines);
-  }
-
-  /** @internal */
   async connections(max: number) {
     return (await this.#parts.ensemble.here?.connections(max)) ?? [];
   }
@@ -501,20 +494,5 @@ export class Runtime extends CoordinatedOperations {
   /** @internal */
   async watchers(path: string) {
     return (await this.#parts.ensemble.here?.watchers(path)) ?? [];
-  }
-
-  /** @internal */
-  async momentKeeper() {
-    return await this.#parts.eventLog.momentKeeper();
-  }
-
-  /** @internal */
-  addEntryPoint(entryPoint: EntryPoint): void {
-    this.#parts.ports.add(entryPoint);
-  }
-
-  /** @internal */
-  handOverBackup(hasGuests = async () => true): void {
-    this.#parts.backup?.handOver(hasGuests);
   }
 }

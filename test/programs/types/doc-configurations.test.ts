@@ -10,9 +10,9 @@ import { assert, suite } from '../../support/suite.ts';
 const t = suite('programs/configurations in the docs');
 const ROOT = resolve(import.meta.dirname, '../../../..');
 const PAGES = manualPages();
-const IMPORTS = `import { defineApp, defineConfig, joinRuntime, start } from 'threadkeeper';
+const IMPORTS = `import { defineApp, defineConfig, start } from 'threadkeeper';
 import { testTopology } from 'threadkeeper/testing';`;
-const CALL = /(?<![.\w])(defineApp|defineConfig|joinRuntime|start|testTopology)\(\{/g;
+const CALL = /(?<![.\w])(defineApp|defineConfig|start|testTopology)\(\{/g;
 /** A call is compiled without the code around it, and handlers in JavaScript declare no types. */
 const OF_OTHER_CODE = /TS(2304|2552|2339|18004|1804[68]|70\d\d):/;
 

@@ -3,9 +3,9 @@
  * If one fails, don't add the new member here: move it to a new interface.
  */
 import { EMPTY } from 'rxjs';
-import type { App, JoinedRuntime, PipelineStatus, Runtime, RuntimeOperations } from 'threadkeeper';
+import type { App, PipelineStatus, Runtime, RuntimeOperations } from 'threadkeeper';
 import type { RemoteRuntime } from 'threadkeeper/client';
-import type { ConfiguredPlugin, HandlerContext, Plugin, PluginHost, Tap, TaskContext } from 'threadkeeper/plugin';
+import type { HandlerContext, TaskContext } from 'threadkeeper/plugin';
 import type { TestTopology } from 'threadkeeper/testing';
 import { defineJob, type RunCounts, type RunsRuntime, runsOf, type WorkflowRun } from 'threadkeeper/workflow';
 
@@ -51,7 +51,7 @@ export const waiting: number = (await runtime.statusOf('mail')).work.waiting;
 // `map` passes an index where `pause` has its options.
 declare const app: App;
 declare const started: Runtime;
-declare const others: [JoinedRuntime, RemoteRuntime, TestTopology];
+declare const others: [RemoteRuntime, TestTopology];
 const names = ['mail'];
 export const pauses: Promise<void>[] = [
   ...names.map(app.pause, app),
@@ -69,26 +69,6 @@ export const handler: HandlerContext = {
   clock: { now: unused, elapsedMs: unused, wait: unused },
   watch: () => EMPTY,
 };
-
-const ignored = { tap: unused };
-const steps = { for: () => ignored };
-const start: PluginHost['hooks']['start'] = { tap: (fn) => void fn({ pipelines: [] }) };
-const host: PluginHost = {
-  thread: 'main',
-  log,
-  hooks: {
-    ...{ generator: steps, propagator: steps, operator: steps, handler: steps },
-    ...{ init: ignored, start, drain: ignored, stop: ignored, health: ignored, callContext: ignored },
-    ...{ generated: ignored, publishing: ignored, handling: ignored, handled: ignored, deadLettered: ignored },
-  },
-};
-export const tap: Tap<[number], void> = { tap: (fn) => fn(1) };
-const plugin: Plugin = { name: 'audit', apply: ({ hooks }: PluginHost) => hooks.start.tap(unused) };
-declare const configured: ConfiguredPlugin;
-plugin.apply(host);
-configured.apply(host, {});
-mail.apply(host);
-export const hostOfApply: Parameters<Plugin['apply']>[0]['thread'] = host.thread;
 
 export const run: WorkflowRun = { workflow: 'mail', status: 'done', steps: [], early: [], callers: [] };
 export const counts: RunCounts = { waiting: 0, delayed: 0, running: 0, held: 0, done: 1, failed: 0, cancelled: 0 };

@@ -136,7 +136,7 @@ const REQUESTS = {
 
 export const REMOTE_REQUESTS = onceStarted(REQUESTS);
 
-/** Only on the socket for the guests of `joinRuntime`. See link/request-batches.ts. */
+/** Only on the socket for guests. See link/request-batches.ts. */
 export const GUEST_REQUESTS = {
   'runtime.requests': batched('traffic', REQUESTS['runtime.request']),
   'runtime.peeksUntil': batched('read', OPERATION_REQUESTS['runtime.peekUntil']),

@@ -1,4 +1,4 @@
-/** Serves the HTTP API to the guests of `joinRuntime`. Only the socket's folder decides who may call. */
+/** Serves the HTTP API to the guests of a data directory. Only the socket's folder decides who may call. */
 
 import http from 'node:http';
 import { listen } from '../../../ensemble/monitoring.ts';

@@ -1,5 +1,5 @@
 /**
- * Opens a runtime to guests. One that `joinRuntime` has started does so at once. One from `start` does so when the first guest asks
+ * Opens a runtime to guests. An app or `start --join` does so at once. One from `start` does so when the first guest asks
  * over the control socket, so a data directory without guests has no sockets, which some tools refuse to copy.
  */
 

@@ -83,7 +83,7 @@ export interface LinkOptions {
   readonly ca: string | Buffer | undefined;
   readonly connectTimeoutMs: number;
   readonly warn: (text: string) => void;
-  /** For `joinRuntime`: calls go to the owner's socket in this data directory, instead of the URL's host. */
+  /** For a guest: calls go to the owner's socket in this data directory, instead of the URL's host. */
   readonly owner?: {
     readonly dataDir: string;
     readonly socketPath: string;

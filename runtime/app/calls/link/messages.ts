@@ -20,7 +20,7 @@ export const STOPPING = { ...STARTING, isStopping: true } as const;
 /** The response to a call that needs a pipeline, from an owner that has none. */
 export const NO_WORKER = { ...STARTING, hasNoWorker: true } as const;
 
-/** A guest of `joinRuntime` sends its protocol's number in this header. Raise it with the data format, and when a call changes. */
+/** A guest sends its protocol's number in this header. Raise it with the data format, and when a call changes. */
 export const JOIN_HEADER = 'threadkeeper-join';
 export const JOIN_PROTOCOL = '2';
 /** A joined process names itself in this header, so that an owner knows its own calls. Process ids repeat across containers. */

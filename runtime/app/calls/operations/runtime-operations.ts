@@ -53,7 +53,7 @@ import { stateUpdatesOf } from './state-updates.ts';
 import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from './table.ts';
 
-/** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
+/** What the results of `defineApp`, `start`, `connectRuntime` and `testTopology` share. Code that takes this type works with each. */
 export interface RuntimeOperations
   extends Omit<
     Operations,

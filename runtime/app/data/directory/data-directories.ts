@@ -96,7 +96,7 @@ export function useOfDirectories(config: EnsembleConfig): DirectoryInUseError | 
 
 function withAdvice<Failure>(error: Failure): Failure {
   if (error instanceof DirectoryInUseError)
-    error.message += ': stop that process, choose another directory, or share it with joinRuntime() or start --join';
+    error.message += ': stop that process, choose another directory, or share it with defineApp or start --join';
   return error;
 }
 

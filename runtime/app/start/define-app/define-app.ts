@@ -101,7 +101,7 @@ export function defineApp(
   return new App(apps().ownThread?.adopt(definition) ?? definition);
 }
 
-/** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
+/** What `defineApp` returns. Each call starts the app if necessary, and goes to the process that owns the data. */
 export class App extends CoordinatedOperations {
   readonly #definition: Definition;
   readonly #publishes = new PublishQueue(
@@ -132,7 +132,8 @@ export class App extends CoordinatedOperations {
   /**
    * Starts the app, also after `stop`. Call it when your server boots, so that timers fire before the first request. Idempotent.
    * During a framework's build, it does nothing.
-   * @throws the errors of `joinRuntime`. The next call tries again.
+   * @throws the errors of `start`; DataDirectoryError for another user's directory, or an incompatible owner.
+   * The next call tries again.
    */
   async start(options?: AppStartOptions): Promise<void> {
     // A handler thread does not wait, so that `start().then(subscribe)` still belongs to its import.

@@ -11,7 +11,7 @@ import type { OpenedRuntime } from '../start-runtime.ts';
 
 type AppPlugin = Plugin | ConfiguredPlugin;
 
-/** The options of `defineApp`: those of `joinRuntime`, the handlers and the plugins. */
+/** The options of `defineApp`: those of `start`, how it shares its data directory, the handlers and the plugins. */
 export interface AppOptions extends JoinOptions {
   /**
    * Handlers, jobs and workflows, or their files by path or URL. A file runs on worker threads, and so does a definition with `file`. Each

@@ -39,7 +39,7 @@ const HANDOVER_MS = 1000;
 /** The owner runs the handlers. A guest sends its calls to the owner, and may take over. */
 export type Role = 'guest' | 'owner';
 
-/** What `joinRuntime` returns: the methods of `connectRuntime`, with `role$` and `stop`. */
+/** A process that shares a data directory, as its owner or as a guest. It has the methods of `connectRuntime`, with `role$` and `stop`. */
 export class JoinedRuntime extends RemoteRuntime {
   /** Emits the current role, and each change. Completes after `stop`, and never errors. */
   readonly role$: Observable<Role>;
@@ -60,7 +60,6 @@ export class JoinedRuntime extends RemoteRuntime {
   /** Set by `windDown`. */
   #hasReaders: (() => boolean) | null = null;
 
-  /** @internal Use `joinRuntime`. */
   constructor(succession: Succession) {
     super(succession.link, succession.log);
     this.#succession = succession;

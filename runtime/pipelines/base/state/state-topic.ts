@@ -3,31 +3,24 @@
  * its operators.
  */
 
-import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { SplitChangeLog } from '../../../../core/hooks/split-change-log.ts';
 import type { ScanStart } from '../../../../core/hooks/steps.ts';
 import type { ScannedChunk } from '../../../events/shared/scanned-chunk.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
-import { retry } from '../../../kit/retry.ts';
 import type { CompletePropagator } from '../plugins/complete-propagator.ts';
 import type { OwnTopic } from '../topics/own-topic.ts';
 import type { Topics } from '../topics/topics.ts';
 
 export class StateTopic {
   readonly own: OwnTopic;
-  /** Why the last attempt of `loadOperators` failed; null once one succeeds. @deprecated `status` says why a restore waits. */
-  problem: string | null = null;
   /** False once a `scanFrom` had to read the whole topic. */
   hasOffsets = true;
   readonly #topics: Topics;
-  readonly #seams: Seams;
   /** The offset after the events that a scan has read, or is about to read. */
   #next = 0;
 
-  constructor(own: OwnTopic, { topics, seams }: { readonly topics: Topics; readonly seams: Seams }) {
+  constructor(own: OwnTopic, { topics }: { readonly topics: Topics }) {
     this.own = own;
     this.#topics = topics;
-    this.#seams = seams;
   }
 
   get name(): string {
@@ -97,36 +90,6 @@ export class StateTopic {
       await onMore();
       await cursor.untilMore(signal);
       for await (const _ of cursor.rest(signal));
-    }
-  }
-
-  /**
-   * Reads the changes of operators into what `create` returns. A failed read starts over for as long as the pipeline lives, because
-   * waiting is better than working with a part of the state.
-   * @throws the signal's reason
-   * @deprecated It reads the whole topic. Use `scanChanges`.
-   */
-  async loadOperators<Result>(
-    signal: AbortSignal,
-    create: () => Result,
-    visit: (result: Result, change: LoggedChange) => void,
-  ): Promise<Result> {
-    const readOnce = async (): Promise<Result> => {
-      const result = create();
-      for await (const events of this.#topics.get(this.name)?.propagator.scan(signal) ?? []) {
-        for (const change of events.map(readStateEvent)) if (change !== null) visit(result, change);
-      }
-      return result;
-    };
-    const onFailure = (error: unknown): void => {
-      if (this.problem === null && !signal.aborted)
-        this.#seams.log.warn(`cannot read topic ${this.name} yet; retrying: ${String(error)}`);
-      this.problem = String(error);
-    };
-    try {
-      return await retry(readOnce, { time: this.#seams, signal, passes: () => true, onFailure });
-    } finally {
-      this.problem = null;
     }
   }
 }
