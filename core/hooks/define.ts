@@ -9,7 +9,7 @@
 import type { Subscribable } from 'rxjs';
 import type { PipelineOutline } from '../events/plan/outline.ts';
 import type { StepFlow } from '../events/plan/step-flow.ts';
-import { nearestName } from '../kit/nearest-name.ts';
+import { checkOptionNames } from '../kit/option-names.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import { checkConcurrency } from './concurrency.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
@@ -105,6 +105,12 @@ export interface PluginDefinition<Options> extends Omit<Plugin, 'apply'> {
   apply(host: PluginHost, options: Options): void;
 }
 
+/** The second group comes with a spread of a handler, a workflow or a definition. */
+const PLUGIN_MEMBERS = [
+  ...['name', 'apply', 'options', 'version', 'engine', 'requires', 'readsTopic', 'startOn', 'handlerFile'],
+  ...['functions', 'outline', 'runs', 'events'],
+];
+
 /** Defines a plugin that taps hooks, and takes no options. Add it to `plugins` in the configuration. */
 export function definePlugin(definition: Plugin & { readonly options?: undefined }): Plugin;
 /**
@@ -118,6 +124,7 @@ export function definePlugin(definition: Plugin & { readonly options?: undefined
  */
 export function definePlugin<Options>(definition: PluginDefinition<Options>): ConfiguredPlugin;
 export function definePlugin<Options>(definition: Plugin | PluginDefinition<Options>): Plugin | ConfiguredPlugin {
+  checkOptionNames(`the definition of ${definition.name}`, definition, PLUGIN_MEMBERS);
   // The runtime passes the output of this definition's schema, so the cast is safe.
   return { ...definition, apply: (host: PluginHost, options?: unknown) => definition.apply(host, options as Options) };
 }
@@ -391,37 +398,22 @@ function pluginOf(
   tap: (hooks: PluginHooks) => void,
 ): Plugin {
   const { name, engine, requires } = definition;
-  const plugin: Plugin = {
+  const advice = (option: string) =>
+    known.includes('retry') && /^(max)?(attempts|retries)$/i.test(option)
+      ? 'Did you mean retry: { attempts }?'
+      : undefined;
+  checkOptionNames(
+    `the definition of ${name}`,
+    definition,
+    ['name', 'options', ...known, 'engine', 'requires'],
+    advice,
+  );
+  return {
     name,
     ...(engine && { engine }),
     ...(requires && { requires }),
     apply: ({ hooks }) => tap(hooks),
   };
-  return warnOfUnknownOptions(plugin, definition, ['name', 'options', ...known, 'engine', 'requires']);
-}
-
-/**
- * For your own `define…` function: returns a plugin that warns, when it is loaded, of each property of the definition that is not
- * in `known`, with the nearest name.
- */
-export function warnOfUnknownOptions(plugin: Plugin, definition: object, known: readonly string[]): Plugin {
-  const unknown = Object.entries(definition).filter(([name, value]) => value !== undefined && !known.includes(name));
-  if (unknown.length === 0) return plugin;
-  return {
-    ...plugin,
-    apply(host) {
-      for (const [name] of host.thread === 'main' ? unknown : [])
-        host.log.warn(`the definition of ${plugin.name} has the unknown option ${name}: ${hintFor(name, known)}`);
-      return plugin.apply(host);
-    },
-  };
-}
-
-function hintFor(name: string, known: readonly string[]): string {
-  const isAttempts = /^(max)?(attempts|retries)$/i.test(name) && known.includes('retry');
-  const near = isAttempts ? 'retry: { attempts }' : nearestName(name, known);
-  if (near !== null) return `did you mean ${near}?`;
-  return `it takes ${known.join(', ')}. Other settings belong in the pipeline's configuration`;
 }
 
 const NO_ZNODES: ZnodeReader = {

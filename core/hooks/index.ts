@@ -99,6 +99,7 @@ export {
 export { parseJson } from '../kit/json-text.ts';
 export { largeBytesOf } from '../kit/large-bytes.ts';
 export type { CacheAccount } from '../kit/memory-budget.ts';
+export { checkOptionNames } from '../kit/option-names.ts';
 export { pemText } from '../kit/pem-text.ts';
 // Partitioning strategies for propagators.
 export { assignBounded, LOAD_SLACK, type LoadQuestion, loadLimit } from '../kit/placement/bounded-load.ts';
@@ -130,7 +131,6 @@ export {
   type PluginExport,
   type PluginHost,
   type PropagatorDefinition,
-  warnOfUnknownOptions,
 } from './define.ts';
 export type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 export type { HandlerDefaults } from './handler-defaults.ts';

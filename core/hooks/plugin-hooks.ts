@@ -12,8 +12,10 @@ import { AsyncSeriesHook, HookMap, SyncBailHook, SyncHook, SyncWaterfallHook } f
 import type { DeadLetter } from '../events/contracts.ts';
 import { type CloudEvent, parseEvent } from '../events/envelope/envelope.ts';
 import { messageOf, PluginError } from '../kit/errors.ts';
+import { checkOptionNames } from '../kit/option-names.ts';
 import { propertiesOf } from '../kit/properties.ts';
 import type { AttemptContext, AttemptInfo, AttemptMeter, EndedAttempt } from './attempts.ts';
+import { checkedBatch, checkedContext, checkedHealth, checkedRecipe } from './hook-results.ts';
 import type { Operator } from './operator.ts';
 import type { Generator, Handler, HealthReport, Propagator, StepRecipe } from './steps.ts';
 
@@ -54,13 +56,13 @@ export interface PluginHooks {
    * Async series. Errors are reported, and the other taps still run.
    */
   readonly stop: Tap<[LifecycleInfo], void | Promise<void>>;
-  /** Returns the plugin's health for `status`. Async parallel, read-only. An error or a timeout counts as `failing`. */
+  /** Returns the plugin's health for `status`. Async parallel, read-only. An error, a timeout or an invalid report counts as `failing`. */
   readonly health: Tap<[], HealthReport | Promise<HealthReport>>;
 
   /**
    * Called for each generated batch before it is published. Sync waterfall, in load order: return the events to pass
-   * on, filtered, replaced or unchanged. Don't mutate the array or its events. Throwing turns the batch into dead
-   * letters.
+   * on, filtered, replaced or unchanged. Don't mutate the array or its events. Throwing, or returning something else,
+   * turns the batch into dead letters.
    */
   readonly generated: Tap<[readonly CloudEvent[], BatchInfo], readonly CloudEvent[]>;
   /**
@@ -176,6 +178,7 @@ export type Deadline = <Result>(
 export type StepKind = 'generator' | 'propagator' | 'operator' | 'handler';
 export type LifecycleName = 'init' | 'start' | 'drain' | 'stop';
 
+const ORDER_ADVICE = 'Taps run in load order, so reorder the list "plugins" instead';
 const SET_UP_IN_INIT = 'Nothing awaits apply: tap before its first await, and do slow work in the hook init';
 
 /** The state of a plugin while it is loaded. */
@@ -280,21 +283,13 @@ export class HookTable {
   readonly #lives = new Map<string, PluginLife>();
   /** Plugins that are being replaced. */
   readonly #setAside = new Map<string, PluginLife>();
-  readonly #warn: (text: string) => void;
-  /** The plugins that have been told that they cannot order their taps. */
-  readonly #warnedOfOrder = new Set<string>();
   #sealed = false;
 
   /**
    * @param report    receives non-fatal errors
    * @param deadline  default: no time limit
    */
-  constructor(
-    report: (error: PluginError) => void,
-    deadline: Deadline = (work) => work,
-    warn: (text: string) => void = () => {},
-  ) {
-    this.#warn = warn;
+  constructor(report: (error: PluginError) => void, deadline: Deadline = (work) => work) {
     this.#report = report;
     this.#deadline = deadline;
   }
@@ -377,7 +372,9 @@ export class HookTable {
       }),
       generated: this.#valueTap(plugin, 'generated', (fn) =>
         this.generated.tap(plugin, (events, info) =>
-          this.#hears(plugin, life) ? attributed(plugin, 'generated', () => fn(events, info)) : events,
+          this.#hears(plugin, life)
+            ? attributed(plugin, 'generated', () => checkedBatch(fn(events, info), events))
+            : events,
         ),
       ),
       publishing: this.#valueTap(plugin, 'publishing', (fn) =>
@@ -423,7 +420,7 @@ export class HookTable {
 
   #contexts<Subject>(hook: string, ask: (life: PluginLife) => Context<Subject> | undefined): Context<Subject>[] {
     return [...this.#lives].flatMap(([plugin, life]) => {
-      const context = this.#reported(plugin, hook, () => ask(life));
+      const context = this.#reported(plugin, hook, () => checkedContext(ask(life)));
       if (context === undefined) return [];
       const valueFor: Context<Subject>['valueFor'] = (subject, thread) =>
         this.#reported(plugin, hook, () => context.valueFor(subject, thread));
@@ -467,7 +464,7 @@ export class HookTable {
 
   async #askHealth(plugin: string, ask: () => HealthReport | Promise<HealthReport>): Promise<PluginHealth> {
     try {
-      const { state, detail } = await this.#deadline((async () => await ask())(), 'health', plugin);
+      const { state, detail } = await this.#deadline((async () => checkedHealth(await ask()))(), 'health', plugin);
       return { plugin, state, ...(detail === undefined ? {} : { detail }) };
     } catch (cause) {
       return { plugin, state: 'failing', detail: new PluginError(plugin, 'health', cause).message };
@@ -481,7 +478,7 @@ export class HookTable {
           const claim = (): void => table.claim({ plugin, name });
           claim();
           life.claims.push(claim);
-          table.add({ plugin, name }, () => (this.#lives.get(plugin) === life ? fn() : undefined));
+          table.add({ plugin, name }, () => (this.#lives.get(plugin) === life ? checkedRecipe(fn()) : undefined));
         }),
     };
   }
@@ -554,20 +551,10 @@ export class HookTable {
             life.fault ??= `its tap of ${hook} came too late, and is never called. ${SET_UP_IN_INIT}`;
           throw new Error(`plugin ${plugin} taps ${hook} after loading ended: tap inside apply(host), not later`);
         }
-        if (given.length > 1) this.#warnOfOrder(plugin, hook, given[0]);
+        if (typeof given[0] === 'object') checkOptionNames(`a tap of ${hook}`, given[0], ['name'], () => ORDER_ADVICE);
         attach(fn);
       },
     };
-  }
-
-  /** tapable would sort by these options. Obeying them now would reorder the taps of existing plugins. */
-  #warnOfOrder(plugin: string, hook: string, options: unknown): void {
-    const ignored = ['stage', 'before'].filter((name) => propertiesOf(options)[name] !== undefined);
-    if (ignored.length === 0 || this.#warnedOfOrder.has(plugin)) return;
-    this.#warnedOfOrder.add(plugin);
-    this.#warn(
-      `plugin ${plugin} taps ${hook} with ${ignored.join(' and ')}, which has no effect: taps run in load order. Reorder the list "plugins" instead`,
-    );
   }
 
   #reported<Result>(plugin: string, hook: string, call: () => Result): Result | undefined {

@@ -9,6 +9,7 @@ import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../
 import { jsonChangeIn } from '../events/envelope/json-change.ts';
 import { markPublished } from '../events/envelope/shared-ids.ts';
 import { peekData } from '../events/envelope/text-data.ts';
+import { checkOptionNames } from '../kit/option-names.ts';
 import { propertiesOf } from '../kit/properties.ts';
 import type { StandardIssue, StandardSchema } from '../kit/standard-schema.ts';
 
@@ -79,8 +80,10 @@ export class EventDataError extends EventFormatError {
 export function defineTopic<Input, Output, ReplyInput = unknown, Reply = unknown>(
   name: string,
   schema: StandardSchema<Input, Output>,
-  { reply }: { readonly reply?: StandardSchema<ReplyInput, Reply> } = {},
+  options: { readonly reply?: StandardSchema<ReplyInput, Reply> } = {},
 ): TopicDefinition<Input, Output, ReplyInput, Reply> {
+  checkOptionNames('defineTopic', options, ['reply']);
+  const { reply } = options;
   if (typeof name !== 'string' || name === '') throw new TypeError('defineTopic: expected the name of a topic');
   if (!isSchema(schema) || (reply !== undefined && !isSchema(reply)))
     throw new TypeError(`topic ${name}: expected a Standard Schema, such as one of Zod, Valibot or ArkType`);

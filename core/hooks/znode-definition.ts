@@ -9,6 +9,7 @@ import type { Observable } from 'rxjs';
 import { jsonChangeIn } from '../events/envelope/json-change.ts';
 import { messageOf } from '../kit/errors.ts';
 import { parseJson } from '../kit/json-text.ts';
+import { checkOptionNames } from '../kit/option-names.ts';
 import { validatePath } from '../kit/path.ts';
 import { propertiesOf } from '../kit/properties.ts';
 import { decodeText } from '../kit/saved-text.ts';
@@ -80,6 +81,7 @@ export function defineZnode(
   schema: StandardSchema,
   options: { readonly default?: unknown } = {},
 ): ZnodeDefinition {
+  checkOptionNames('defineZnode', options, ['default']);
   checkPath(path);
   if (!isSchema(schema))
     throw new TypeError(`znode ${path}: expected a Standard Schema, such as one of Zod, Valibot or ArkType`);

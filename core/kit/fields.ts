@@ -9,6 +9,7 @@
  */
 
 import { nearestName } from './nearest-name.ts';
+import { checkOptionNames } from './option-names.ts';
 import { validatePath } from './path.ts';
 import { isEncoding } from './saved-text.ts';
 import type { StandardIssue, StandardSchema } from './standard-schema.ts';
@@ -97,12 +98,9 @@ export interface NumberBounds {
 }
 
 /** A field for a number within bounds. Without `otherwise`, it is required. */
-export function number({
-  min = -Infinity,
-  max = Infinity,
-  whole = false,
-  otherwise,
-}: NumberBounds = {}): Field<number> {
+export function number(options: NumberBounds = {}): Field<number> {
+  checkOptionNames('number', options, ['min', 'max', 'whole', 'otherwise']);
+  const { min = -Infinity, max = Infinity, whole = false, otherwise } = options;
   const range =
     min === -Infinity && max === Infinity
       ? ''

@@ -5,6 +5,7 @@
 
 import { getBOMEncoding, legacyHookDecode, TextDecoder } from './encoding-standard.ts';
 import { withCode } from './errors.ts';
+import { checkOptionNames } from './option-names.ts';
 
 /** The encodings that a byte order mark can name. */
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
@@ -61,6 +62,7 @@ export function openDecoder(
   encoding: string | undefined,
   options: { readonly fatal?: boolean } = {},
 ): (bytes: Uint8Array, how?: { readonly stream: boolean }) => string {
+  checkOptionNames('openDecoder', options, ['fatal']);
   const decoder = new TextDecoder(encoding, options);
   return (bytes, how) => decoder.decode(bytes, how);
 }

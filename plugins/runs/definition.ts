@@ -3,6 +3,7 @@
 import type { RunKind } from '../../core/events/entries/run-kind.ts';
 import {
   type CloudEvent,
+  checkOptionNames,
   defineHandler,
   type EventInitOf,
   type EventOf,
@@ -11,7 +12,6 @@ import {
   type StandardSchema,
   type StateView,
   type TopicRef,
-  warnOfUnknownOptions,
   type ZnodeDefinition,
 } from '../../core/hooks/index.ts';
 import type { CheckReport, CheckRequest } from './check.ts';
@@ -140,6 +140,7 @@ export function runPluginOf<Options, Data, Result>(
   { isJob, moreOptions, settings, view, reader, events, check, ...members }: Kind,
 ): RunPlugin<Data, Result> {
   const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
+  checkOptionNames(`the definition of ${name}`, definition, [...COMMON_OPTIONS, ...moreOptions]);
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
   const { input } = schemasOf(definition);
   const startRules = { startOn, input, isJob, restarts: Boolean(isJob ?? definition.restart) };
@@ -163,6 +164,5 @@ export function runPluginOf<Options, Data, Result>(
     failures: true,
     ...(options === undefined ? {} : { options }),
   });
-  const plugin = { ...handler, startOn, runs, functions: [definition.run, definition.onFailure] };
-  return warnOfUnknownOptions(plugin, definition, [...COMMON_OPTIONS, ...moreOptions]);
+  return { ...handler, startOn, runs, functions: [definition.run, definition.onFailure] };
 }

@@ -1,5 +1,7 @@
 /** Checks the names and options that a workflow passes. Each check returns what is wrong, or null. */
 
+import { faultInOptionNames } from '../../core/kit/option-names.ts';
+
 const RETRY_NUMBERS = ['attempts', 'delayMs', 'maxDelayMs', 'jitter', 'unavailableMs', 'timeoutMs', 'thenEveryMs'];
 export const RETRY_OPTIONS = [...RETRY_NUMBERS, 'onExhausted'];
 const NUMBERS = [...RETRY_NUMBERS, 'ms', 'keepMs', 'time'];
@@ -15,8 +17,8 @@ export function faultInName(name: unknown): string | null {
 /** A misspelled option would otherwise show only in production, as a missing undo or a wait without end. */
 export function faultInOptions(options: unknown, known: readonly string[]): string | null {
   if (typeof options !== 'object' || options === null) return 'needs an object for its options, as in { timeoutMs }';
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown !== undefined) return `has no option ${JSON.stringify(unknown)}: use ${known.join(', ')}`;
+  const unknown = faultInOptionNames(options, known);
+  if (unknown !== null) return unknown;
   if ('undo' in options && options.undo !== undefined && typeof options.undo !== 'function')
     return 'needs a function for undo: write () => work(), not work()';
   if ('onExhausted' in options && ![undefined, 'hold', 'throw'].some((one) => one === options.onExhausted))

@@ -289,6 +289,7 @@ export class RunsHandle<Data = unknown, Result = unknown> {
   /** Counts the runs in each phase. */
   counts(options: { readonly by: 'phase' }): Promise<Readonly<Record<RunPhase, number>>>;
   async counts(options?: { readonly by: 'phase' }): Promise<RunCounts> {
+    if (options !== undefined) check('counts', options, ['by']);
     const { by } = propertiesOf(options);
     if (by !== undefined && by !== 'phase') throw new RangeError(`counts can count by phase, found ${String(by)}`);
     return await this.#backend.counts(by);

@@ -2,6 +2,7 @@
 
 import { messageOf, type StepFlow } from 'threadkeeper/plugin';
 import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { tableNameOf } from '../../core/kit/table-names.ts';
 import { backfillRecipe } from './backfill/recipe.ts';
 import { callsOf } from './builder.ts';
@@ -38,6 +39,7 @@ export function definePipeline<Streams extends Built>(
 ): DefinedPipeline<KeptIn<Streams>> {
   if (typeof name !== 'string' || !/^\w[\w.-]*$/.test(name) || typeof build !== 'function')
     throw new TypeError('definePipeline: expected a name of letters, digits and . _ -, and a function');
+  checkOptionNames('definePipeline', options, ['threads', 'file']);
   const { threads, file } = options ?? {};
   if (threads !== undefined && !(Number.isInteger(threads) && threads >= 0 && threads <= THREADS_MAX))
     throw new TypeError(

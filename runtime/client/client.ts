@@ -8,6 +8,7 @@ import type { Acl, ClientInfo } from '../../core/ensemble/jute/acl.ts';
 import { Capability, type CapabilityName } from '../../core/ensemble/jute/extensions.ts';
 import { OpCode } from '../../core/ensemble/jute/op-code.ts';
 import type { Stat } from '../../core/ensemble/jute/stat.ts';
+import { checkOptionNames, faultInOptionNames } from '../../core/kit/option-names.ts';
 import { writeNothing } from './connection/frame-writer.ts';
 import { CONFIG_PATH, type EnsembleConfig, getConfig, type Reconfiguration, reconfig } from './ensemble-config.ts';
 import * as bulk from './operations/bulk.ts';
@@ -30,6 +31,7 @@ import type {
   WriteOptions,
   ZnodeReadOptions,
 } from './requests/call-options.ts';
+import { ZNODE_READ_OPTIONS } from './requests/call-options.ts';
 import type { CreateOptions } from './requests/create-request.ts';
 import type { Data } from './requests/data.ts';
 import {
@@ -50,6 +52,35 @@ import { changesOnce, type TransactionOp, type TransactionResult } from './reque
 import type { ReplyShape } from './session/pending-request.ts';
 import { PastHandle } from './watches/past.ts';
 import type { WatchListener } from './watches/watches.ts';
+
+const OF_CALL = ['signal'];
+const OF_WRITE = ['idempotent', ...OF_CALL];
+const OF_CREATE = ['mode', 'acl', 'ttlMs', ...OF_WRITE];
+const OF_CHANGE = ['version', ...OF_WRITE];
+
+/** A misspelled `version` would turn a conditional write into a blind one. */
+const OPTIONS = {
+  create: OF_CREATE,
+  create2: OF_CREATE,
+  delete: OF_CHANGE,
+  setData: OF_CHANGE,
+  setAcl: OF_CHANGE,
+  multi: OF_WRITE,
+  reconfig: OF_WRITE,
+  exists: ZNODE_READ_OPTIONS,
+  getData: ZNODE_READ_OPTIONS,
+  getChildren: ZNODE_READ_OPTIONS,
+  getConfig: ['watch', ...OF_CALL],
+  sync: OF_CALL,
+  multiRead: OF_CALL,
+  getAcl: OF_CALL,
+  whoAmI: OF_CALL,
+  getEphemerals: OF_CALL,
+  getAllChildrenNumber: OF_CALL,
+  addWatch: ['mode', ...OF_CALL],
+  checkWatches: OF_CALL,
+  removeWatches: ['type', 'local', ...OF_CALL],
+};
 
 /**
  * A session with an ensemble, with all ZooKeeper operations. Create it with `connect`.
@@ -390,25 +421,32 @@ export class Client extends PastHandle {
    * stop();
    */
   followCommits(path: string, listener: CommitListener, options: FollowOptions = {}): () => void {
+    checkOptionNames('followCommits', options, ['place', 'since']);
     return followCommits(this.requester, { path, listener, options });
   }
 
   #read<Value>(
-    operation: string,
+    operation: keyof typeof OPTIONS,
     path: string | null,
-    { signal }: CallOptions,
+    options: CallOptions,
     start: () => Promise<Value>,
   ): Promise<Value> {
+    const fault = faultInOptionNames(options, OPTIONS[operation]);
+    if (fault !== null) return Promise.reject(new TypeError(`${operation} ${fault}`));
+    const { signal } = options;
     return this.run({ operation, path, repetition: 'read', signal }, start);
   }
 
   #write<Value>(
-    operation: string,
+    operation: keyof typeof OPTIONS,
     path: string | null,
-    { signal, idempotent }: WriteOptions,
+    options: WriteOptions,
     otherwise: RetrySafety,
     start: () => Promise<Value>,
   ): Promise<Value> {
+    const fault = faultInOptionNames(options, OPTIONS[operation]);
+    if (fault !== null) return Promise.reject(new TypeError(`${operation} ${fault}`));
+    const { signal, idempotent } = options;
     return this.run({ operation, path, repetition: idempotent === true ? 'repeatable' : otherwise, signal }, start);
   }
 }

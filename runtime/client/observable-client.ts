@@ -1,6 +1,7 @@
 /** The client with observables. It has its own file, so that the runtime can load it without the recipes. */
 
 import type { Observable } from 'rxjs';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { Client } from './client.ts';
 import type { ZnodeCommit } from './operations/following.ts';
 import type { SessionState } from './session/session.ts';
@@ -46,6 +47,7 @@ export class ObservableClient extends Client {
    */
   watch$(path: string, options: SinceOptions): Observable<ZnodeCommit>;
   watch$(path: string, options?: SinceOptions): Observable<ZnodeState | ZnodeCommit> {
+    checkOptionNames('watch$', options, ['since']);
     if (options === undefined) return watchZnode(this, path);
     return watchCommits(this, { place: 'data', path, since: options.since });
   }
@@ -67,6 +69,7 @@ export class ObservableClient extends Client {
    */
   watchChildren$(path: string, options: SinceOptions): Observable<ZnodeCommit>;
   watchChildren$(path: string, options?: SinceOptions): Observable<ChildrenState | ZnodeCommit> {
+    checkOptionNames('watchChildren$', options, ['since']);
     if (options === undefined) return watchChildren(this, path);
     return watchCommits(this, { place: 'children', path, since: options.since });
   }
@@ -81,7 +84,9 @@ export class ObservableClient extends Client {
    * await client.create('/app', 'v1');
    * (await next).changes.map(({ type, path }) => `${type} ${path}`); // → ['created /app']
    */
-  watchTree$(path: string, { since }: Partial<SinceOptions> = {}): Observable<ZnodeCommit> {
+  watchTree$(path: string, options: Partial<SinceOptions> = {}): Observable<ZnodeCommit> {
+    checkOptionNames('watchTree$', options, ['since']);
+    const { since } = options;
     return watchCommits(this, { place: 'tree', path, since });
   }
 

@@ -3,6 +3,7 @@
 import type { Acl } from '../../core/ensemble/jute/acl.ts';
 import { JUTE_MAX_BUFFER } from '../../core/ensemble/jute/frame.ts';
 import { ConfigError, type ConfigProblem } from '../../core/kit/errors.ts';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { parseConnectString } from './connection/connect-string.ts';
 import { HostAddresses, type LookUp } from './connection/host-addresses.ts';
 import { type ClientTls, socketTransport } from './connection/socket-transport.ts';
@@ -96,10 +97,25 @@ export const DEFAULTS = Object.freeze({
   bytesMax: 64 * 1024 * 1024,
 });
 
+export const CLIENT_OPTIONS = [
+  ...[
+    'sessionTimeoutMs',
+    'attemptTimeoutMs',
+    'frameBytesMax',
+    'requestsMax',
+    'bytesMax',
+    'credentials',
+    'sasl',
+    'aclProvider',
+  ],
+  ...['session', 'allowsReadOnly', 'tls', 'lookUp', 'openTransport', 'retry', 'followsConfig', 'firstServer', 'clock'],
+];
+
 const INT_MAX = 0x7fffffff;
 
 /** @throws ConfigError that names every option that cannot be used */
 export function resolveOptions(connectString: string, options: ClientOptions): ResolvedOptions {
+  checkOptionNames('a client', options, CLIENT_OPTIONS);
   const { servers, chroot } = parseConnectString(connectString);
   const { attemptTimeoutMs } = options;
   const sessionTimeoutMs = options.sessionTimeoutMs ?? DEFAULTS.sessionTimeoutMs;

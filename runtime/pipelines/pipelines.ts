@@ -41,6 +41,7 @@ import type { SetStateOptions } from '../../core/events/state/set-state.ts';
 import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
@@ -54,6 +55,7 @@ import type { TopicSchema } from './base/schemas/topic-schema.ts';
 import type { KeyStates } from './base/state/key-states.ts';
 import { observeFeed, observeWithPositions } from './base/topics/observe.ts';
 import type { Topic } from './base/topics/topic.ts';
+import { checkCall } from './call-options.ts';
 import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
 import type { ReleaseMode } from './event-path/executor.ts';
 import { type Admission, admitted, NO_CATALOG } from './lifecycle/catalog-access.ts';
@@ -214,6 +216,7 @@ export class Pipelines {
    * @throws RequestError, or the errors of `publish`
    */
   async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
+    checkCall('request', options);
     return await this.ask(topic, this.copyFor(topic, event), options);
   }
 
@@ -274,7 +277,9 @@ export class Pipelines {
   }
 
   /** Releases poison events, so that the events behind them continue. @returns how many matched */
-  async release({ pipeline, by = 'retry', ...selection }: ReleaseOptions): Promise<number> {
+  async release(options: ReleaseOptions): Promise<number> {
+    checkOptionNames('release', options, ['pipeline', 'by', 'key', 'partition']);
+    const { pipeline, by = 'retry', ...selection } = options;
     this.#running.lock.checkNotHeld();
     return (await this.#running.named(pipeline).stages.sink?.sink.keys.release(selection, by)) ?? 0;
   }
@@ -288,18 +293,21 @@ export class Pipelines {
   }
 
   /** See `Runtime.timeline`. */
-  timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
-    return this.keys.timeline(key, options);
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    checkCall('timeline', options);
+    return await this.keys.timeline(key, options);
   }
 
   /** See `Runtime.setState`. */
-  setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
-    return this.keys.setState(pipeline, key, change, options);
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    checkCall('setState', options);
+    return await this.keys.setState(pipeline, key, change, options);
   }
 
   /** See `Runtime.cancel`. */
-  cancel(pipeline: string, selection: CancelSelection): Promise<number> {
-    return this.keys.cancel(pipeline, selection);
+  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    checkCall('cancel', selection);
+    return await this.keys.cancel(pipeline, selection);
   }
 
   /**
@@ -307,8 +315,9 @@ export class Pipelines {
    * restarts and reloads, until you resume the pipeline. Idempotent.
    * @returns a promise that resolves once the pause is stored, and so applies to all processes that share the pipeline
    */
-  pause(pipeline: string, options?: PauseOptions & MapIndex): Promise<void> {
-    return this.lifecycle.pause(pipeline, options);
+  async pause(pipeline: string, options?: PauseOptions & MapIndex): Promise<void> {
+    checkCall('pause', options);
+    return await this.lifecycle.pause(pipeline, options);
   }
 
   /** Resumes a paused or drained pipeline. Idempotent. The promise settles as for `pause`. */
@@ -325,8 +334,9 @@ export class Pipelines {
    * `stopTimeoutMs`. After that, no new events start, and running ones finish. Pipelines that did not finish are
    * logged.
    */
-  drain(pipeline?: string, { withinMs }: { readonly withinMs?: number } = {}): Promise<boolean> {
-    return this.lifecycle.drain(pipeline, withinMs);
+  async drain(pipeline?: string, options: { readonly withinMs?: number } = {}): Promise<boolean> {
+    checkOptionNames('drain', options, ['withinMs']);
+    return await this.lifecycle.drain(pipeline, options.withinMs);
   }
 
   /**
@@ -347,13 +357,26 @@ export class Pipelines {
   }
 
   /** Sends the events of dead letters to their pipeline again. Rejects if the pipeline already has a redrive in progress. */
-  redrive(options: RedriveOptions): Promise<RedriveReport> {
-    return this.maintenance.redrive(options);
+  async redrive(options: RedriveOptions): Promise<RedriveReport> {
+    checkOptionNames('redrive', options, [
+      'pipeline',
+      'filter',
+      'dryRun',
+      'discards',
+      'perSecond',
+      'limit',
+      'to',
+      'edited',
+      'shownMax',
+      'signal',
+    ]);
+    return await this.maintenance.redrive(options);
   }
 
   /** See `Runtime.erase`. Erases and reloads run one after the other. */
-  erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
-    return this.maintenance.erase(keys, options);
+  async erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
+    checkCall('erase', options);
+    return await this.maintenance.erase(keys, options);
   }
 
   /** @internal Null if the pipeline has no topic for dead letters yet. */
@@ -367,8 +390,9 @@ export class Pipelines {
    * @throws ConfigError, PluginError or Error, with the old configuration still running. Also rejects if another reload
    * is in progress.
    */
-  reload(options: ReloadOptions): Promise<ReloadOutcome> {
-    return this.maintenance.reload(options);
+  async reload(options: ReloadOptions): Promise<ReloadOutcome> {
+    checkOptionNames('reload', options, ['wanted', 'origin', 'commit']);
+    return await this.maintenance.reload(options);
   }
 
   /** Returns what a reload would do, without changing anything. @throws ConfigError or PluginError, like `reload` */

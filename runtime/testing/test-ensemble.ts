@@ -2,9 +2,11 @@
 
 import { lastValueFrom } from 'rxjs/internal/lastValueFrom';
 import { formatSessionId, type PeerId, type SessionId, toPeerId } from '../../core/kit/ids.ts';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import type { Ensemble, EnsembleState } from '../app/services/ensemble/ensemble.ts';
 import { ObservableClient } from '../client/index.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
+import { CLIENT_OPTIONS } from '../client/options.ts';
 import type { ReplicaStatus } from '../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../ensemble/settings.ts';
 import type { KafkaFaults } from './kafka-faults.ts';
@@ -176,7 +178,9 @@ export class TestEnsemble {
    */
   client(options: TestClientOptions & { readonly reads: 'local' }): Promise<LocalClient>;
   client(options?: TestClientOptions & { readonly reads?: 'replica' | undefined }): ObservableClient;
-  client({ reads, ...options }: TestClientOptions = {}): ObservableClient | Promise<LocalClient> {
+  client(given: TestClientOptions = {}): ObservableClient | Promise<LocalClient> {
+    checkOptionNames('client', given, [...CLIENT_OPTIONS, 'reads', 'replica', 'carrier', 'chroot']);
+    const { reads, ...options } = given;
     // A client created now would retry forever and keep the test process alive.
     if (this.#closing !== null) throw new Error('the test ensemble is closed');
     return reads === 'local' ? this.#clients.connectLocal(options) : this.#clients.connect(options);

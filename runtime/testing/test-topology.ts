@@ -28,6 +28,7 @@ import {
   writeEvents,
 } from '../../core/hooks/topic-definition.ts';
 import { noticesMember } from '../../core/kit/findings/notice.ts';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { CoordinatedOperations } from '../app/calls/coordination/coordinated-operations.ts';
 import { Coordinator } from '../app/calls/coordination/coordinator.ts';
@@ -64,6 +65,7 @@ import { OpenConsumers } from '../events/topics/consume/open-consumers.ts';
 import { openBrokerGroups } from '../events/topics/groups/broker-member.ts';
 import type { Config } from '../pipelines/base/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../pipelines/base/pipeline-status.ts';
+import { checkCall } from '../pipelines/call-options.ts';
 import { type Pipelines, startPipelines } from '../pipelines/pipelines.ts';
 import { type InjectedFault, InjectedFaults, type TopologyFault } from './injected-faults.ts';
 import { mapRecipes, mapStore } from './map-coordination.ts';
@@ -124,6 +126,11 @@ export interface TestTopologyOptions {
   readonly realWaitMs?: number | undefined;
 }
 
+const OPTIONS =
+  'plugins handlers propagator topics pipelines schemas limiters timeline env seed directory frameMs clock znodes eventsMax realWaitMs'.split(
+    ' ',
+  );
+
 /**
  * Starts pipelines for a test. Resolves once they are idle, without advancing the clock.
  * @throws ConfigError or PluginError, like `threadkeeper start`; RangeError for an invalid `seed`, `frameMs`, `realWaitMs` or
@@ -138,6 +145,7 @@ export interface TestTopologyOptions {
  * await topology.close();
  */
 export async function testTopology(options: TestTopologyOptions): Promise<TestTopology> {
+  checkOptionNames('testTopology', options, OPTIONS);
   const { clock = new VirtualClock(), seed = 1, frameMs = 10, realWaitMs, directory } = options;
   checkTimes(frameMs, realWaitMs);
   const record = new TopologyRecord(options.eventsMax);
@@ -519,6 +527,7 @@ export class TestTopology extends CoordinatedOperations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
+    checkCall('request', options);
     this.#onNewWork();
     const { pipelines } = this.#parts;
     const name = topicName(topic);

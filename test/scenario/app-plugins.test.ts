@@ -114,23 +114,13 @@ t('an rc module without a default export is refused', async () => {
   assert.match((await assert.rejects(() => app.start(), ConfigError)).message, /expected a default export/);
 });
 
-t('taps with stage or before keep their load order, and the log says so once for each plugin', async () => {
-  const calls: string[] = [];
-  const taps = [{ name: 'plain' }, { name: 'staged', stage: -1 }, { name: 'eager', before: 'plain' }];
-  const plugins = taps.map(
-    (tap): Plugin => ({
-      name: tap.name,
-      apply({ hooks }) {
-        hooks.init.tap(tap, () => {});
-        hooks.start.tap(tap, () => void calls.push(tap.name));
-      },
-    }),
+t('a tap with stage or before is refused, because taps run in load order', async () => {
+  const tap = { name: 'staged', stage: -1 };
+  const staged: Plugin = { name: 'staged', apply: ({ hooks }) => hooks.init.tap(tap, () => {}) };
+  await assert.rejects(
+    define({ plugins: [staged] }).start(),
+    /staged.*a tap of init has no option "stage".* load order/,
   );
-  await define({ plugins }).start();
-  assert.equal(calls, ['plain', 'staged', 'eager']);
-  const named = lines.flatMap((line) => /plugin (\w+) taps init with .* load order/.exec(line)?.[1] ?? []);
-  assert.equal(named, ['staged', 'eager']);
-  assert.is(lines.filter((line) => line.includes('load order')).length, 2);
 });
 
 t('taps that reject are logged with their plugin and hook, and events are still handled', async () => {

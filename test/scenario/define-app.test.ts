@@ -4,14 +4,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import fs, { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import {
-  type App,
-  type AppOptions,
-  type Configuration,
-  defineApp,
-  NonRetryableError,
-  start,
-} from 'threadkeeper';
+import { type App, type AppOptions, type Configuration, defineApp, NonRetryableError, start } from 'threadkeeper';
 import { defineHandler, defineTopic, fields, number } from 'threadkeeper/plugin';
 import { isolateApps, testTopology } from 'threadkeeper/testing';
 import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
@@ -485,18 +478,14 @@ t('a replay into a durable topic emits each row once, through a restart with a l
   }
 });
 
-t('an unknown option gets a warning that names the right place', () => {
-  const options = { dataDir: 'var', jobs: [], logger: console, handler: [], unset: undefined, signals: false };
-  define(options);
-  assert.equal(
-    lines.map((line) => line.replace('defineApp ignores the unknown option ', '')),
-    [
-      'dataDir: set ensemble.dataDir in the rc file, or pass config: { ensemble: { dataDir } }',
-      'jobs: list your jobs in handlers',
-      'logger: pass your logger as log',
-      'handler: did you mean handlers?',
-    ],
-  );
+t('an unknown option is refused, with its right place', () => {
+  const refusals = [
+    [{ dataDir: 'var' }, /defineApp has no option "dataDir": .* or pass config: \{ ensemble: \{ dataDir/],
+    [{ jobs: [] }, /List your jobs in handlers$/],
+    [{ logger: console }, /Pass your logger as log$/],
+    [{ handler: [] }, /Did you mean handlers\?$/],
+  ] as const;
+  for (const [options, message] of refusals) assert.throws(() => define({ ...options, signals: false }), message);
 });
 
 t('with config, the start names each variable that has no effect, and not its value', async () => {

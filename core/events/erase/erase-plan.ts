@@ -1,5 +1,6 @@
 /** What an erase is asked, which pipelines and topics that covers, and what it reports. */
 
+import { checkOptionNames } from '../../kit/option-names.ts';
 import { isRecord } from '../envelope/envelope.ts';
 import type { SelectedKeys } from '../envelope/key-selection.ts';
 import { handlerPipelineOf, inputsOf, isReader } from '../plan/config-shape.ts';
@@ -51,6 +52,7 @@ export type ErasablePipeline = Parameters<typeof isReader>[0] & {
 
 /** @returns the keys without duplicates @throws TypeError, RangeError */
 export function checkKeys(given: KeysToErase): SelectedKeys {
+  if (isRecord(given)) checkOptionNames('the selection of erase', given, ['prefix']);
   if (isRecord(given) && 'prefix' in given) return { keys: [], prefix: checkPrefix(given) };
   const keys: readonly unknown[] = Array.isArray(given) ? given : [given];
   if (!keys.every((key): key is string => typeof key === 'string' && key !== ''))

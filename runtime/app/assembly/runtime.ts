@@ -19,8 +19,10 @@ import {
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../../client/index.ts';
 import type { LocalClient } from '../../client/local/local-client.ts';
+import { CLIENT_OPTIONS } from '../../client/options.ts';
 import { backedUpReply } from '../../events/shared/backed-up-reply.ts';
 import { pipelineSeams, systemClock } from '../../events/shared/seams.ts';
 import type { DeliveryOf, EventConsumer, EventLog, OpenConsumers, TopicSummary } from '../../events/topics.ts';
@@ -35,6 +37,7 @@ import {
 } from '../../events/topics.ts';
 import type { Observable } from '../../kit/rxjs.ts';
 import { PluginApps } from '../../pipelines/base/plugins/plugin-apps.ts';
+import { checkCall } from '../../pipelines/call-options.ts';
 import type { Pipelines } from '../../pipelines/pipelines.ts';
 import { CoordinatedOperations, LazyCoordinator } from '../calls/coordination/coordinated-operations.ts';
 import type { Coordinator } from '../calls/coordination/coordinator.ts';
@@ -157,7 +160,9 @@ export class Runtime extends CoordinatedOperations {
    */
   client(options: RuntimeClientOptions & { readonly reads: 'local' }): Promise<LocalClient>;
   client(options?: RuntimeClientOptions & { readonly reads?: 'replica' | undefined }): ObservableClient;
-  client({ reads, ...options }: RuntimeClientOptions = {}): ObservableClient | Promise<LocalClient> {
+  client(given: RuntimeClientOptions = {}): ObservableClient | Promise<LocalClient> {
+    checkOptionNames('client', given, [...CLIENT_OPTIONS, 'reads']);
+    const { reads, ...options } = given;
     const { ensemble } = this.#parts;
     return reads === 'local' ? ensemble.localClient(options) : ensemble.client(options);
   }
@@ -206,6 +211,7 @@ export class Runtime extends CoordinatedOperations {
    * @throws RangeError for an unknown topic
    */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    checkCall('events', options);
     const source = this.#parts.topics.observe(this.pipelines, topicName(topic));
     return typedEvents(source, { ...options, topic, warn: this.warn });
   }
@@ -261,6 +267,7 @@ export class Runtime extends CoordinatedOperations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
+    checkCall('request', options);
     this.#deleted?.throwIfAborted();
     const writing = writeEvent(topic, this.#copyFor(topic, event));
     const written = writing instanceof Promise ? await writing : writing;
@@ -348,10 +355,9 @@ export class Runtime extends CoordinatedOperations {
    * @returns what it deletes, or with `dryRun` would delete
    * @throws RangeError for a name that is unknown or in use
    */
-  async forget(
-    pipeline: string,
-    { dryRun = false }: { readonly dryRun?: boolean } = {},
-  ): Promise<readonly Forgotten[]> {
+  async forget(pipeline: string, options: { readonly dryRun?: boolean } = {}): Promise<readonly Forgotten[]> {
+    checkOptionNames('forget', options, ['dryRun']);
+    const { dryRun = false } = options;
     return await this.pipelines.betweenReloads(() => this.catalog.forget(pipeline, { dryRun }));
   }
 

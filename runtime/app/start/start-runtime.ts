@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { ConfigError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { StandbyThreads } from '../../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../../ensemble/settings.ts';
 import type { ProcessAddress } from '../../kit/admin/admin-sockets.ts';
@@ -55,6 +56,8 @@ export interface StartOptions {
   readonly onRunning?: (config: RunningConfig, ports: RunningPorts) => void | Promise<void>;
 }
 
+const START_OPTIONS = ['config', 'file', 'flags', 'env', 'cwd', 'pipelines', 'log', 'signal', 'onReady', 'onRunning'];
+
 /** The addresses and the start time of a runtime that is ready. */
 export interface ReadyReport {
   readonly clientPorts: readonly number[];
@@ -77,6 +80,7 @@ export interface ReadyReport {
  * @throws PluginError if a plugin fails. Everything that had started is stopped.
  */
 export async function start(options: StartOptions = {}): Promise<Runtime> {
+  checkOptionNames('start', options, START_OPTIONS);
   return await startOn(new StandbyThreads({ count: 0, storage: 'files' }), options);
 }
 

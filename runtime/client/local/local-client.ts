@@ -19,10 +19,12 @@ import { RUNTIME_IDENTITY } from '../../../core/ensemble/server/access/auth-poli
 import { isAllowed } from '../../../core/ensemble/server/access/authorize.ts';
 import { type DataTree, NO_ROW, type Row } from '../../../core/ensemble/tree/data-tree.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { hash } from '../../ensemble/security/auth-policy.ts';
 import { parseConnectString } from '../connection/connect-string.ts';
 import { type ClientOptions, ObservableClient, type ZnodeChildren, type ZnodeData } from '../index.ts';
 import type { CallOptions, ZnodeReadOptions } from '../requests/call-options.ts';
+import { ZNODE_READ_OPTIONS } from '../requests/call-options.ts';
 import { type Data, toBytes } from '../requests/data.ts';
 import { Chroot, checkPath } from '../requests/path.ts';
 import { gatedTransport } from './gated-transport.ts';
@@ -99,6 +101,7 @@ export class LocalClient extends ObservableClient {
   }
 
   override async getData(path: string, options: ZnodeReadOptions = {}): Promise<ZnodeData> {
+    checkOptionNames('getData', options, ZNODE_READ_OPTIONS);
     const tree = this.#readable(path, options);
     if (tree === null) return await this.#behindSync(path, options, () => super.getData(path, options));
     const row = this.#rowAt(tree, path);
@@ -106,6 +109,7 @@ export class LocalClient extends ObservableClient {
   }
 
   override async exists(path: string, options: ZnodeReadOptions = {}): Promise<Stat | null> {
+    checkOptionNames('exists', options, ZNODE_READ_OPTIONS);
     const tree = this.#readable(path, options);
     if (tree === null) return await this.#behindSync(path, options, () => super.exists(path, options));
     const row = tree.find(this.#chroot.toServer(path));
@@ -113,6 +117,7 @@ export class LocalClient extends ObservableClient {
   }
 
   override async getChildren(path: string, options: ZnodeReadOptions = {}): Promise<ZnodeChildren> {
+    checkOptionNames('getChildren', options, ZNODE_READ_OPTIONS);
     const tree = this.#readable(path, options);
     if (tree === null) return await this.#behindSync(path, options, () => super.getChildren(path, options));
     const row = this.#rowAt(tree, path);

@@ -4,6 +4,7 @@
  */
 
 import type { Observable } from 'rxjs';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { baseName } from '../../../core/kit/path.ts';
 import { filter } from '../../kit/rxjs.ts';
 import type { Client } from '../client.ts';
@@ -25,6 +26,7 @@ export class ChildrenCache {
 
   /** Reads nothing until `start`. The znode does not have to exist yet. */
   constructor(client: Client, path: string, options: CacheOptions = {}) {
+    checkOptionNames('ChildrenCache', options, ['znodesMax']);
     this.path = path;
     this.#cache = new MirrorCache(client, path, { ...options, depth: 1 });
   }

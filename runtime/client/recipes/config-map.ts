@@ -9,6 +9,7 @@
 import type { Observable } from 'rxjs';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { baseName } from '../../../core/kit/path.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { StandardSchema } from '../../../core/kit/standard-schema.ts';
@@ -52,7 +53,9 @@ export class ConfigMap {
   #starting: Promise<void> | null = null;
 
   /** Reads nothing until `start`. */
-  constructor(client: Client, path: string, { acl }: ConfigMapOptions = {}) {
+  constructor(client: Client, path: string, options: ConfigMapOptions = {}) {
+    checkOptionNames('ConfigMap', options, ['acl']);
+    const { acl } = options;
     this.path = path;
     this.#client = client;
     this.#acl = acl;

@@ -6,6 +6,7 @@
 import type { Observable } from 'rxjs';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError, isOutcome, messageOf } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { StandardIssue, StandardSchema } from '../../../core/kit/standard-schema.ts';
 import type { Client } from '../client.ts';
 import type { CallOptions } from '../requests/call-options.ts';
@@ -143,7 +144,9 @@ export class ConfigNode<Value> {
    * await poolSize.set(20, { version: 0 }); // → 1
    * (await poolSize.set(30, { version: 0 }).catch((error) => error)).code; // → 'BAD_VERSION'
    */
-  async set(value: Value, { version, signal }: SetOptions = {}): Promise<number> {
+  async set(value: Value, options: SetOptions = {}): Promise<number> {
+    checkOptionNames('set', options, ['version', 'signal']);
+    const { version, signal } = options;
     const data = await encodeValue(this.#schema, value, this.path);
     return await compareAndSet(this.#client, { path: this.path, data, version, acl: this.#acl, signal });
   }
@@ -161,7 +164,9 @@ export class ConfigNode<Value> {
    * await poolSize.update((size = 10) => size + 5); // → 15
    * await poolSize.update((size = 10) => size + 5); // → 20
    */
-  async update(change: (value: Value | undefined) => Value, { signal }: CallOptions = {}): Promise<Value> {
+  async update(change: (value: Value | undefined) => Value, options: CallOptions = {}): Promise<Value> {
+    checkOptionNames('update', options, ['signal']);
+    const { signal } = options;
     const attempt = async (): Promise<Value> => {
       const present = await this.#read(signal);
       const decoded = present === null ? null : await decodeValue(this.#schema, present.data);
@@ -184,7 +189,9 @@ export class ConfigNode<Value> {
    * await poolSize.delete({ version: 0 });
    * await client.exists('/config/poolSize'); // → null
    */
-  async delete({ version, signal }: SetOptions = {}): Promise<void> {
+  async delete(options: SetOptions = {}): Promise<void> {
+    checkOptionNames('delete', options, ['version', 'signal']);
+    const { version, signal } = options;
     for (;;) {
       try {
         await unlessAbsent(persist(this.#client, () => this.#client.delete(this.path, { version, signal }), signal));
@@ -208,7 +215,9 @@ export class ConfigNode<Value> {
    * for (const size of [10, 20, 30]) await poolSize.set(size);
    * (await poolSize.history({ limit: 2 })).map(({ value, version }) => [value, version]); // → [[30, 2], [20, 1]]
    */
-  async history({ limit = HISTORY_LIMIT, signal }: ConfigHistoryOptions = {}): Promise<readonly PastValue<Value>[]> {
+  async history(options: ConfigHistoryOptions = {}): Promise<readonly PastValue<Value>[]> {
+    checkOptionNames('history', options, ['limit', 'signal']);
+    const { limit = HISTORY_LIMIT, signal } = options;
     const values: PastValue<Value>[] = [];
     let step = await this.#read(signal);
     for (let count = 0; step !== null && count < limit; count++) {

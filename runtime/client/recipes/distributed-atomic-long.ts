@@ -7,6 +7,7 @@
  */
 
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { Client } from '../client.ts';
 import type { AtomicChange, AtomicOptions } from './distributed-atomic-value.ts';
 import { ProtectedValue } from './protected-value.ts';
@@ -26,7 +27,9 @@ export class DistributedAtomicLong {
   readonly #value: ProtectedValue;
 
   /** Sends no requests. The first change creates the znode with the value 0. */
-  constructor(client: Client, path: string, { acl }: AtomicOptions = {}) {
+  constructor(client: Client, path: string, options: AtomicOptions = {}) {
+    checkOptionNames('DistributedAtomicLong', options, ['acl']);
+    const { acl } = options;
     this.path = path;
     this.#value = new ProtectedValue(client, path, { initial: new Uint8Array(SIZE), acl });
   }
@@ -39,6 +42,7 @@ export class DistributedAtomicLong {
    * await counter.get(); // → 0n
    */
   async get(options: WaitOptions = {}): Promise<bigint> {
+    checkOptionNames('get', options, ['signal']);
     const state = await this.#value.read(options);
     return state === null ? 0n : decode(this.path, state.data);
   }
@@ -49,7 +53,8 @@ export class DistributedAtomicLong {
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.increment(); // → { preValue: 0n, postValue: 1n }
    */
-  increment(options: WaitOptions = {}): Promise<AtomicChange<bigint>> {
+  async increment(options: WaitOptions = {}): Promise<AtomicChange<bigint>> {
+    checkOptionNames('increment', options, ['signal']);
     return this.add(1n, options);
   }
 
@@ -59,7 +64,8 @@ export class DistributedAtomicLong {
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.decrement(); // → { preValue: 0n, postValue: -1n }
    */
-  decrement(options: WaitOptions = {}): Promise<AtomicChange<bigint>> {
+  async decrement(options: WaitOptions = {}): Promise<AtomicChange<bigint>> {
+    checkOptionNames('decrement', options, ['signal']);
     return this.add(-1n, options);
   }
 
@@ -72,7 +78,8 @@ export class DistributedAtomicLong {
    * await counter.add(40n); // → { preValue: 0n, postValue: 40n }
    * await counter.add(2n); // → { preValue: 40n, postValue: 42n }
    */
-  add(delta: bigint, options: WaitOptions = {}): Promise<AtomicChange<bigint>> {
+  async add(delta: bigint, options: WaitOptions = {}): Promise<AtomicChange<bigint>> {
+    checkOptionNames('add', options, ['signal']);
     return this.#update((value) => value + delta, options);
   }
 
@@ -82,7 +89,8 @@ export class DistributedAtomicLong {
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.set(42n); // → { preValue: 0n, postValue: 42n }
    */
-  set(value: bigint, options: WaitOptions = {}): Promise<AtomicChange<bigint>> {
+  async set(value: bigint, options: WaitOptions = {}): Promise<AtomicChange<bigint>> {
+    checkOptionNames('set', options, ['signal']);
     return this.#update(() => value, options);
   }
 
@@ -94,6 +102,7 @@ export class DistributedAtomicLong {
    * await counter.compareAndSet(0n, 2n); // → false
    */
   async compareAndSet(expected: bigint, value: bigint, options: WaitOptions = {}): Promise<boolean> {
+    checkOptionNames('compareAndSet', options, ['signal']);
     const bytes = encode(this.path, value);
     for (;;) {
       const state = await this.#value.read(options);

@@ -6,6 +6,7 @@
  * ephemeral child `_receipt_<guid>`.
  */
 
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { Client } from '../client.ts';
 import { type Data, toBytes } from '../requests/data.ts';
 import type { AclOptions } from './parents.ts';
@@ -33,7 +34,9 @@ export class DistributedAtomicValue {
   readonly #value: ProtectedValue;
 
   /** Sends no requests. The first change creates the znode with empty data. */
-  constructor(client: Client, path: string, { acl }: AtomicOptions = {}) {
+  constructor(client: Client, path: string, options: AtomicOptions = {}) {
+    checkOptionNames('DistributedAtomicValue', options, ['acl']);
+    const { acl } = options;
     this.path = path;
     this.#value = new ProtectedValue(client, path, { initial: new Uint8Array(0), acl });
   }
@@ -45,6 +48,7 @@ export class DistributedAtomicValue {
    * await value.get(); // → null
    */
   async get(options: WaitOptions = {}): Promise<Buffer | null> {
+    checkOptionNames('get', options, ['signal']);
     return (await this.#value.read(options))?.data ?? null;
   }
 
@@ -70,6 +74,7 @@ export class DistributedAtomicValue {
    * await value.compareAndSet('hello', 'good night'); // → false
    */
   async compareAndSet(expected: Data, data: Data, options: WaitOptions = {}): Promise<boolean> {
+    checkOptionNames('compareAndSet', options, ['signal']);
     const state = await this.#value.read(options);
     if (state === null || !state.data.equals(toBytes(expected) ?? new Uint8Array(0))) return false;
     return (await this.#value.compareAndSet(state.version, toBytes(data) ?? new Uint8Array(0))) !== null;
@@ -86,6 +91,7 @@ export class DistributedAtomicValue {
    * postValue.toString(); // → 'hello!'
    */
   async update(compute: (data: Buffer) => Data, options: WaitOptions = {}): Promise<AtomicChange<Buffer>> {
+    checkOptionNames('update', options, ['signal']);
     const bytesOf = (data: Buffer): Uint8Array => toBytes(compute(data)) ?? new Uint8Array(0);
     const { before, after } = await this.#value.update(bytesOf, options);
     return { preValue: before, postValue: Buffer.from(after) };

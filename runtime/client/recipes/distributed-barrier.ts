@@ -5,6 +5,7 @@
  */
 
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { Client } from '../client.ts';
 import { unlessAbsent } from '../requests/unless-absent.ts';
 import { type AclOptions, createMissing } from './parents.ts';
@@ -24,7 +25,9 @@ export class DistributedBarrier {
   readonly #client: Client;
   readonly #acl: readonly Acl[] | undefined;
 
-  constructor(client: Client, path: string, { acl }: AclOptions = {}) {
+  constructor(client: Client, path: string, options: AclOptions = {}) {
+    checkOptionNames('DistributedBarrier', options, ['acl']);
+    const { acl } = options;
     this.path = path;
     this.#client = client;
     this.#acl = acl;
@@ -63,7 +66,8 @@ export class DistributedBarrier {
    * await barrier.removeBarrier();
    * await waiting;
    */
-  waitOnBarrier(options: WaitOptions = {}): Promise<void> {
+  async waitOnBarrier(options: WaitOptions = {}): Promise<void> {
+    checkOptionNames('waitOnBarrier', options, ['signal']);
     return untilGone(this.#client, this.path, options);
   }
 }

@@ -16,6 +16,7 @@ import {
 } from '../../../core/client/recipes/double-barrier-rule.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { baseName } from '../../../core/kit/path.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { Client } from '../client.ts';
@@ -46,7 +47,9 @@ export class DistributedDoubleBarrier {
   #ownPath: string;
 
   /** @throws EnsembleError BAD_ARGUMENTS if `memberCount` is not a positive integer */
-  constructor(client: Client, path: string, memberCount: number, { acl }: AclOptions = {}) {
+  constructor(client: Client, path: string, memberCount: number, options: AclOptions = {}) {
+    checkOptionNames('DistributedDoubleBarrier', options, ['acl']);
+    const { acl } = options;
     if (!Number.isInteger(memberCount) || memberCount < 1) {
       throw new EnsembleError('BAD_ARGUMENTS', path, `memberCount must be an integer from 1, not ${memberCount}`);
     }
@@ -67,7 +70,9 @@ export class DistributedDoubleBarrier {
    * await Promise.all(barriers.map((barrier) => barrier.enter()));
    * (await client.getChildren('/race')).children.length; // → 3
    */
-  async enter({ signal }: WaitOptions = {}): Promise<void> {
+  async enter(options: WaitOptions = {}): Promise<void> {
+    checkOptionNames('enter', options, ['signal']);
+    const { signal } = options;
     signal?.throwIfAborted();
     const client = this.#client;
     this.#ownPath = childOf(this.path, makeGuid(client.clock));
@@ -108,7 +113,9 @@ export class DistributedDoubleBarrier {
    * await Promise.all(barriers.map((barrier) => barrier.leave()));
    * (await client.getChildren('/race').catch(() => ({ children: [] }))).children; // → []
    */
-  async leave({ signal }: WaitOptions = {}): Promise<void> {
+  async leave(options: WaitOptions = {}): Promise<void> {
+    checkOptionNames('leave', options, ['signal']);
+    const { signal } = options;
     try {
       const together = await this.#names(signal);
       for (let names = together; ; names = await this.#names(signal)) {

@@ -11,6 +11,7 @@
 
 import { type Czxids, NO_CZXIDS, queuedNames } from '../../../core/client/recipes/sequence.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { Client } from '../client.ts';
 import type { Data } from '../requests/data.ts';
 import { childOf } from '../requests/path.ts';
@@ -47,6 +48,7 @@ export class DistributedQueue {
 
   /** Creates nothing until the first `offer`. @param path  created as a container, along with any missing parents */
   constructor(client: Client, path: string, options: QueueOptions = {}) {
+    checkOptionNames('DistributedQueue', options, ['acl']);
     this.path = path;
     this.#client = client;
     this.#options = options;
@@ -59,7 +61,9 @@ export class DistributedQueue {
    * await queue.offer('rebuild the index');
    * await queue.size(); // → 1
    */
-  async offer(data: Data, { signal }: WaitOptions = {}): Promise<string> {
+  async offer(data: Data, options: WaitOptions = {}): Promise<string> {
+    checkOptionNames('offer', options, ['signal']);
+    const { signal } = options;
     const mode = 'persistentSequential';
     const [pending, parent] = [this.#pending, this.path];
     const made = { parent, name: 'qn-', mode, data, acl: this.#options.acl, signal, pending } as const;
@@ -74,7 +78,9 @@ export class DistributedQueue {
    * await queue.offer('rebuild the index');
    * (await queue.poll()).data.toString(); // → 'rebuild the index'
    */
-  async poll({ signal }: WaitOptions = {}): Promise<QueueElement | null> {
+  async poll(options: WaitOptions = {}): Promise<QueueElement | null> {
+    checkOptionNames('poll', options, ['signal']);
+    const { signal } = options;
     for (const name of await this.#names(signal)) {
       const element = await this.#remove(name, signal);
       if (element !== null) return element;
@@ -90,7 +96,9 @@ export class DistributedQueue {
    * await queue.offer('rebuild the index');
    * (await taken).data.toString(); // → 'rebuild the index'
    */
-  async take({ signal }: WaitOptions = {}): Promise<QueueElement> {
+  async take(options: WaitOptions = {}): Promise<QueueElement> {
+    checkOptionNames('take', options, ['signal']);
+    const { signal } = options;
     const wakeup = new Wakeup();
     try {
       for (;;) {
@@ -113,7 +121,9 @@ export class DistributedQueue {
    * (await queue.peek()).data.toString(); // → 'rebuild the index'
    * await queue.size(); // → 1
    */
-  async peek({ signal }: WaitOptions = {}): Promise<QueueElement | null> {
+  async peek(options: WaitOptions = {}): Promise<QueueElement | null> {
+    checkOptionNames('peek', options, ['signal']);
+    const { signal } = options;
     for (const name of await this.#names(signal)) {
       const element = await this.#read(name, signal);
       if (element !== null) return element;
@@ -127,7 +137,9 @@ export class DistributedQueue {
    * const queue = new DistributedQueue(client, '/orders');
    * await queue.size(); // → 0
    */
-  async size({ signal }: WaitOptions = {}): Promise<number> {
+  async size(options: WaitOptions = {}): Promise<number> {
+    checkOptionNames('size', options, ['signal']);
+    const { signal } = options;
     return (await this.#names(signal)).length;
   }
 

@@ -9,6 +9,7 @@
 import type { Observable } from 'rxjs';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { filter } from '../../kit/rxjs.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
@@ -54,6 +55,7 @@ export class GroupMember {
 
   /** Sends no requests. @param id  the member's name: unique in the group, and without slashes */
   constructor(source: ClientSource, path: string, id: string, options: GroupMemberOptions = {}) {
+    checkOptionNames('GroupMember', options, ['data', 'acl']);
     this.path = path;
     this.id = id;
     this.#sessions = new Sessions(source);
@@ -83,6 +85,7 @@ export class GroupMember {
    * await member.close();
    */
   async untilJoined(options: WaitOptions = {}): Promise<void> {
+    checkOptionNames('untilJoined', options, ['signal']);
     await this.#node.untilCreated(options);
   }
 
@@ -111,7 +114,9 @@ export class GroupMember {
    * [...(await member.currentMembers()).keys()]; // → ['worker-1']
    * await member.close();
    */
-  currentMembers({ signal }: WaitOptions = {}): Promise<GroupMembers> {
+  async currentMembers(options: WaitOptions = {}): Promise<GroupMembers> {
+    checkOptionNames('currentMembers', options, ['signal']);
+    const { signal } = options;
     return readMembers(this.#sessions.client, this.path, { signal });
   }
 

@@ -8,6 +8,7 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import type { Data } from '../requests/data.ts';
@@ -71,6 +72,7 @@ export class InterProcessLock {
    * await hold.release();
    */
   async acquire(options: WaitOptions = {}): Promise<Hold> {
+    checkOptionNames('acquire', options, ['signal']);
     return (await this.#acquire(options)).share();
   }
 
@@ -82,7 +84,9 @@ export class InterProcessLock {
    * await mutex.tryAcquire(); // → null
    * await hold?.release();
    */
-  async tryAcquire({ signal }: WaitOptions = {}): Promise<Hold | null> {
+  async tryAcquire(options: WaitOptions = {}): Promise<Hold | null> {
+    checkOptionNames('tryAcquire', options, ['signal']);
+    const { signal } = options;
     const outer = this.#outer;
     if (outer !== null) return outer.share();
     const hold = await this.#inLine(signal, (turn) => tryTurn(this.#client, this.#line, turn));
@@ -103,6 +107,7 @@ export class InterProcessLock {
    * });
    */
   async run<Value>(work: (hold: Hold) => Promise<Value> | Value, options: WaitOptions = {}): Promise<Value> {
+    checkOptionNames('run', options, ['signal']);
     const shared = await this.#acquire(options);
     const hold = shared.share();
     return runWithHold(hold, () => this.#inside.run(shared, () => work(hold)));
@@ -116,7 +121,8 @@ export class InterProcessLock {
    * await mutex.participants(); // → [hold.token.path]
    * await hold.release();
    */
-  participants(options: WaitOptions = {}): Promise<readonly string[]> {
+  async participants(options: WaitOptions = {}): Promise<readonly string[]> {
+    checkOptionNames('participants', options, ['signal']);
     return listLine(this.#client, this.path, options);
   }
 

@@ -5,6 +5,7 @@
  */
 
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { anySignal, withAnySignal } from '../../kit/shared-abort.ts';
 import type { TransactionOp } from '../requests/transaction.ts';
 import { type Hold, runWithHold } from './hold.ts';
@@ -47,7 +48,9 @@ export class InterProcessMultiLock {
    * await client.multi([...hold.checks(), { type: 'create', path: '/transfer' }]);
    * await hold.release();
    */
-  async acquire({ signal }: WaitOptions = {}): Promise<MultiHold> {
+  async acquire(options: WaitOptions = {}): Promise<MultiHold> {
+    checkOptionNames('acquire', options, ['signal']);
+    const { signal } = options;
     for (;;) {
       const holds: Hold[] = [];
       try {
@@ -73,7 +76,9 @@ export class InterProcessMultiLock {
    * await lock.tryAcquire(); // → null
    * await hold?.release();
    */
-  async tryAcquire({ signal }: WaitOptions = {}): Promise<MultiHold | null> {
+  async tryAcquire(options: WaitOptions = {}): Promise<MultiHold | null> {
+    checkOptionNames('tryAcquire', options, ['signal']);
+    const { signal } = options;
     const holds: Hold[] = [];
     try {
       for (const lock of this.#locks) {
@@ -98,6 +103,7 @@ export class InterProcessMultiLock {
    * await lock.run((hold) => client.multi([...hold.checks(), { type: 'create', path: '/transfer' }]));
    */
   async run<Value>(work: (hold: MultiHold) => Promise<Value> | Value, options: WaitOptions = {}): Promise<Value> {
+    checkOptionNames('run', options, ['signal']);
     const hold = await this.acquire(options);
     return runWithHold(hold, () => work(hold));
   }

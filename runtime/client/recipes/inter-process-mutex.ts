@@ -7,6 +7,7 @@
  * core/client/recipes/lock-rule.ts.
  */
 
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { Client } from '../client.ts';
 import { InterProcessLock, type LockOptions } from './inter-process-lock.ts';
 
@@ -23,6 +24,7 @@ import { InterProcessLock, type LockOptions } from './inter-process-lock.ts';
 export class InterProcessMutex extends InterProcessLock {
   /** Sends no requests. @param path  the lock's znode. It and any missing parents are created as containers. */
   constructor(client: Client, path: string, options: LockOptions = {}) {
+    checkOptionNames('InterProcessMutex', options, ['data', 'acl']);
     super({ client, path, name: 'lock-', options });
   }
 }

@@ -8,6 +8,7 @@
  */
 
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { Client } from '../client.ts';
 import { InterProcessLock, type LockOptions } from './inter-process-lock.ts';
 
@@ -24,6 +25,7 @@ export class InterProcessReadWriteLock {
 
   /** Sends no requests. @param path  the lock's znode. It and any missing parents are created as containers. */
   constructor(client: Client, path: string, options: LockOptions = {}) {
+    checkOptionNames('InterProcessReadWriteLock', options, ['data', 'acl']);
     const writeLock: InterProcessLock = new InterProcessLock({
       client,
       path,

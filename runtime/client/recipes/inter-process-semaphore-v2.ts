@@ -9,6 +9,7 @@
 
 import { leaseVerdict } from '../../../core/client/recipes/lock-rule.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { baseName } from '../../../core/kit/path.ts';
 import { anySignal, sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
@@ -53,6 +54,7 @@ export class InterProcessSemaphoreV2 {
    * @throws EnsembleError BAD_ARGUMENTS if `leasesMax` is not a positive integer
    */
   constructor(client: Client, path: string, leasesMax: number, options: LockOptions = {}) {
+    checkOptionNames('InterProcessSemaphoreV2', options, ['data', 'acl']);
     checkCount(path, 'leasesMax', leasesMax, Number.MAX_SAFE_INTEGER);
     this.path = path;
     this.leasesMax = leasesMax;
@@ -73,6 +75,7 @@ export class InterProcessSemaphoreV2 {
    * for (const lease of leases) await lease.release();
    */
   async acquire(options: LeaseOptions = {}): Promise<readonly [Hold, ...Hold[]]> {
+    checkOptionNames('acquire', options, ['count', 'signal']);
     return this.#pending.add(this.#acquire(options));
   }
 
@@ -83,6 +86,7 @@ export class InterProcessSemaphoreV2 {
    * await semaphore.run((lease) => lease.isHeld); // → true
    */
   async run<Value>(work: (lease: Hold) => Promise<Value> | Value, options: WaitOptions = {}): Promise<Value> {
+    checkOptionNames('run', options, ['signal']);
     const [lease] = await this.acquire(options);
     return runWithHold(lease, () => work(lease));
   }
@@ -95,7 +99,8 @@ export class InterProcessSemaphoreV2 {
    * await semaphore.participants(); // → [lease.token.path]
    * await lease.release();
    */
-  participants(options: WaitOptions = {}): Promise<readonly string[]> {
+  async participants(options: WaitOptions = {}): Promise<readonly string[]> {
+    checkOptionNames('participants', options, ['signal']);
     return listLine(this.#client, this.#leasesPath, options);
   }
 

@@ -14,6 +14,7 @@
 
 import type { Observable } from 'rxjs';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
 import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
@@ -55,7 +56,9 @@ export class LeaderLatch {
   #running: Promise<void> | null = null;
 
   /** Sends no requests. @param path  the election's znode. It and any missing parents are created as containers. */
-  constructor(client: Client, path: string, { id = '', acl }: LeaderLatchOptions = {}) {
+  constructor(client: Client, path: string, options: LeaderLatchOptions = {}) {
+    checkOptionNames('LeaderLatch', options, ['id', 'acl']);
+    const { id = '', acl } = options;
     this.path = path;
     this.id = id;
     this.#client = client;
@@ -115,7 +118,9 @@ export class LeaderLatch {
    * await client.multi([leadership.token.check(), { type: 'create', path: '/plan' }]);
    * await latch.close();
    */
-  untilLeader({ signal }: WaitOptions = {}): Promise<Hold> {
+  async untilLeader(options: WaitOptions = {}): Promise<Hold> {
+    checkOptionNames('untilLeader', options, ['signal']);
+    const { signal } = options;
     const ended = (): Error => new EnsembleError('SESSION_EXPIRED', this.path, 'the latch was closed');
     return this.#leadership.until((hold) => hold !== null, { signal, ended });
   }
@@ -129,7 +134,8 @@ export class LeaderLatch {
    * (await latch.participants()).map(({ id, isLeader }) => `${id} ${isLeader}`); // → ['worker-1 true']
    * await latch.close();
    */
-  participants(options: WaitOptions = {}): Promise<readonly Participant[]> {
+  async participants(options: WaitOptions = {}): Promise<readonly Participant[]> {
+    checkOptionNames('participants', options, ['signal']);
     return listParticipants(this.#client, this.path, options);
   }
 
@@ -144,6 +150,7 @@ export class LeaderLatch {
    * await latch.leader(); // → null
    */
   async leader(options: WaitOptions = {}): Promise<Participant | null> {
+    checkOptionNames('leader', options, ['signal']);
     const [first = null] = await this.participants(options);
     return first;
   }

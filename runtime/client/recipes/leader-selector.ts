@@ -7,6 +7,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { isClosing } from '../session/session-states.ts';
@@ -64,6 +65,7 @@ export class LeaderSelector {
 
   /** Sends no requests. */
   constructor(client: Client, path: string, work: LeaderWork, options: LeaderSelectorOptions = {}) {
+    checkOptionNames('LeaderSelector', options, ['acl', 'id', 'autoRequeue', 'onError']);
     this.path = path;
     this.id = options.id ?? '';
     this.#client = client;
@@ -137,7 +139,8 @@ export class LeaderSelector {
    * await selector.close();
    * await selector.participants(); // → []
    */
-  participants(options: WaitOptions = {}): Promise<readonly Participant[]> {
+  async participants(options: WaitOptions = {}): Promise<readonly Participant[]> {
+    checkOptionNames('participants', options, ['signal']);
     return listParticipants(this.#client, this.path, options);
   }
 

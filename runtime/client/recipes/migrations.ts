@@ -10,6 +10,7 @@
 import { type MigrationMark, type MigrationVerdict, nextStep } from '../../../core/client/recipes/migration-plan.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { anySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { writeOnce } from '../requests/exactly-once.ts';
@@ -54,7 +55,9 @@ export class Migrations {
   readonly #mutex: InterProcessMutex;
 
   /** @throws EnsembleError BAD_ARGUMENTS for an invalid id, or a migration without steps */
-  constructor(client: Client, path: string, migrations: readonly Migration[], { acl }: MigrationsOptions = {}) {
+  constructor(client: Client, path: string, migrations: readonly Migration[], options: MigrationsOptions = {}) {
+    checkOptionNames('Migrations', options, ['acl']);
+    const { acl } = options;
     for (const { id, steps } of migrations) {
       const isName = id !== '' && !id.includes('/');
       if (isName && steps.length > 0) continue;
@@ -83,7 +86,9 @@ export class Migrations {
    * (await client.exists('/users')) !== null; // → true
    * await migrations.close();
    */
-  async run({ signal }: WaitOptions = {}): Promise<readonly string[]> {
+  async run(options: WaitOptions = {}): Promise<readonly string[]> {
+    checkOptionNames('run', options, ['signal']);
+    const { signal } = options;
     // Usually everything is done already, and the lock is not needed.
     if (this.#judge(await this.#marks(signal)).type === 'done') return [];
     return await this.#mutex.run((hold) => this.#runAll(hold, signal), { signal });
@@ -99,7 +104,9 @@ export class Migrations {
    * await migrations.marks(); // → [{ id: '001-make-users', stepsDone: 1, isDone: true }]
    * await migrations.close();
    */
-  async marks({ signal }: WaitOptions = {}): Promise<readonly MigrationMark[]> {
+  async marks(options: WaitOptions = {}): Promise<readonly MigrationMark[]> {
+    checkOptionNames('marks', options, ['signal']);
+    const { signal } = options;
     return (await this.#marks(signal)).map(({ mark }) => mark);
   }
 

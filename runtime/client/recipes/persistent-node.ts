@@ -14,6 +14,7 @@ import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import type { Stat } from '../../../core/ensemble/jute/stat.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { formatSessionId, isNoSession } from '../../../core/kit/ids.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { baseName } from '../../../core/kit/path.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { filter } from '../../kit/rxjs.ts';
@@ -70,6 +71,7 @@ export class PersistentNode {
    * @param source  a client, or a function that creates one. Other recipes pass their sessions.
    */
   constructor(source: ClientSource | Sessions, path: string, options: PersistentNodeOptions = {}) {
+    checkOptionNames('PersistentNode', options, ['mode', 'data', 'acl']);
     this.#requested = path;
     this.#options = options;
     this.#sessions = source instanceof Sessions ? source : new Sessions(source);
@@ -126,7 +128,9 @@ export class PersistentNode {
    * await node.untilCreated({ signal: AbortSignal.timeout(60_000) }); // → '/services/mail'
    * await node.close();
    */
-  untilCreated({ signal }: WaitOptions = {}): Promise<string> {
+  async untilCreated(options: WaitOptions = {}): Promise<string> {
+    checkOptionNames('untilCreated', options, ['signal']);
+    const { signal } = options;
     const ended = (): Error => new EnsembleError('SESSION_EXPIRED', this.#requested, 'the node was closed');
     return this.#path.until((path) => path !== null, { signal, ended });
   }

@@ -7,6 +7,7 @@
 
 import { formatInstance, parseInstance, type ServiceInstance } from '../../../core/client/recipes/service-instance.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { wallMs } from '../../kit/clock.ts';
 import type { Client } from '../client.ts';
 import { childOf } from '../requests/path.ts';
@@ -53,7 +54,9 @@ export class ServiceDiscovery {
   readonly #acl: readonly Acl[] | undefined;
   readonly #registrations = new Set<Registered>();
 
-  constructor(client: Client, basePath: string, { acl }: DiscoveryOptions = {}) {
+  constructor(client: Client, basePath: string, options: DiscoveryOptions = {}) {
+    checkOptionNames('ServiceDiscovery', options, ['acl']);
+    const { acl } = options;
     this.basePath = basePath;
     this.#client = client;
     this.#acl = acl;
@@ -88,6 +91,7 @@ export class ServiceDiscovery {
    * await discovery.close();
    */
   async queryForNames(options: WaitOptions = {}): Promise<readonly string[]> {
+    checkOptionNames('queryForNames', options, ['signal']);
     return await this.#children(this.basePath, options);
   }
 
@@ -100,7 +104,9 @@ export class ServiceDiscovery {
    * `${instance.address}:${instance.port}`; // → '10.0.0.5:8080'
    * await discovery.close();
    */
-  async queryForInstances(name: string, { signal }: WaitOptions = {}): Promise<readonly ServiceInstance[]> {
+  async queryForInstances(name: string, options: WaitOptions = {}): Promise<readonly ServiceInstance[]> {
+    checkOptionNames('queryForInstances', options, ['signal']);
+    const { signal } = options;
     const parent = childOf(this.basePath, name);
     const ids = await this.#children(parent, { signal });
     const found = await Promise.all(ids.map((id) => this.#read(childOf(parent, id), signal)));
@@ -119,6 +125,7 @@ export class ServiceDiscovery {
    * await discovery.close();
    */
   provider(name: string, options: ProviderOptions = {}): ServiceProvider {
+    checkOptionNames('provider', options, ['strategy', 'failuresMax', 'failureWindowMs']);
     return new ServiceProvider(this.#client, childOf(this.basePath, name), options);
   }
 

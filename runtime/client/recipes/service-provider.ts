@@ -15,6 +15,7 @@ import {
 } from '../../../core/client/recipes/provider-strategy.ts';
 import { parseInstance, type ServiceInstance } from '../../../core/client/recipes/service-instance.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { map } from '../../kit/rxjs.ts';
 import type { Client } from '../client.ts';
 import { ChildrenCache } from './children-cache.ts';
@@ -46,6 +47,7 @@ export class ServiceProvider {
 
   /** Use `ServiceDiscovery.provider`. @throws EnsembleError BAD_ARGUMENTS if a limit is less than 1 */
   constructor(client: Client, path: string, options: ProviderOptions) {
+    checkOptionNames('ServiceProvider', options, ['strategy', 'failuresMax', 'failureWindowMs']);
     const { strategy = 'roundRobin', failuresMax = FAILURES_MAX, failureWindowMs = FAILURE_WINDOW_MS } = options;
     if (failuresMax < 1 || failureWindowMs < 1) {
       throw new EnsembleError('BAD_ARGUMENTS', path, 'failuresMax and failureWindowMs must be 1 or more');

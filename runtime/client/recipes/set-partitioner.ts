@@ -12,6 +12,7 @@
 import type { Observable } from 'rxjs';
 import { partitionVerdict } from '../../../core/client/recipes/partition-rule.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { childOf } from '../requests/path.ts';
@@ -71,6 +72,7 @@ export class SetPartitioner {
 
   /** Sends no requests. @throws EnsembleError BAD_ARGUMENTS for an invalid id */
   constructor(client: Client, path: string, keys: readonly string[], options: SetPartitionerOptions = {}) {
+    checkOptionNames('SetPartitioner', options, ['id', 'onRelease', 'acl']);
     this.id = options.id ?? makeGuid(client.clock);
     if (this.id === '' || this.id.includes('/')) {
       throw new EnsembleError('BAD_ARGUMENTS', path, `"${this.id}" cannot be a member's id: give one without slashes`);

@@ -6,6 +6,7 @@
 
 import type { Observable } from 'rxjs';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { filter, map } from '../../kit/rxjs.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
@@ -43,7 +44,9 @@ export class SharedCount {
   #following: Promise<void> | null = null;
 
   /** Sends no requests. @param seedValue  the initial count, from -2147483648 to 2147483647 */
-  constructor(client: Client, path: string, seedValue: number, { acl }: AtomicOptions = {}) {
+  constructor(client: Client, path: string, seedValue: number, options: AtomicOptions = {}) {
+    checkOptionNames('SharedCount', options, ['acl']);
+    const { acl } = options;
     this.path = path;
     this.#client = client;
     this.#value = new ProtectedValue(client, path, { initial: encode(path, seedValue), acl });
@@ -58,6 +61,7 @@ export class SharedCount {
    * await limit.close();
    */
   async start(options: WaitOptions = {}): Promise<void> {
+    checkOptionNames('start', options, ['signal']);
     this.#following ??= this.#follow();
     const ended = (): Error => new EnsembleError('SESSION_EXPIRED', this.path, 'the count was closed');
     await this.#latest.until((count) => count !== null, { signal: options.signal, ended });
@@ -120,6 +124,7 @@ export class SharedCount {
    * await limit.close();
    */
   async setCount(count: number, options: WaitOptions = {}): Promise<void> {
+    checkOptionNames('setCount', options, ['signal']);
     const bytes = encode(this.path, count);
     await this.#value.update(() => bytes, options);
   }

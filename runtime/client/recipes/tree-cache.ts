@@ -6,6 +6,7 @@
  */
 
 import type { Observable } from 'rxjs';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { Client } from '../client.ts';
 import { type CacheOptions, MirrorCache } from './mirror-cache.ts';
 import type { CachedZnode, CacheEvent } from './znode-mirror.ts';
@@ -28,13 +29,11 @@ export class TreeCache {
   readonly #cache: MirrorCache;
 
   /** Reads nothing until `start`. The znode does not have to exist yet. */
-  constructor(
-    client: Client,
-    path: string,
-    { depthMax = Number.POSITIVE_INFINITY, ...options }: TreeCacheOptions = {},
-  ) {
+  constructor(client: Client, path: string, options: TreeCacheOptions = {}) {
+    checkOptionNames('TreeCache', options, ['depthMax', 'znodesMax']);
+    const { depthMax = Number.POSITIVE_INFINITY, ...others } = options;
     this.path = path;
-    this.#cache = new MirrorCache(client, path, { ...options, depth: depthMax });
+    this.#cache = new MirrorCache(client, path, { ...others, depth: depthMax });
   }
 
   /**

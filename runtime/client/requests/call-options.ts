@@ -32,6 +32,8 @@ export interface ZnodeReadOptions extends ReadOptions {
   readonly linearizable?: boolean | undefined;
 }
 
+export const ZNODE_READ_OPTIONS = ['watch', 'linearizable', 'signal'];
+
 /** The options that every write accepts. */
 export interface WriteOptions extends CallOptions {
   /**

@@ -5,6 +5,7 @@
 
 import { ConfigError, EnsembleError } from '../../../core/kit/errors.ts';
 import type { SessionId } from '../../../core/kit/ids.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { formatServer, parseConnectString } from '../connection/connect-string.ts';
 import { ConfigFollower } from '../ensemble-config.ts';
 import { type ClientOptions, resolveOptions } from '../options.ts';
@@ -191,7 +192,9 @@ export class SessionHandle {
    * @example
    * await client.connected({ signal: AbortSignal.timeout(10_000) });
    */
-  connected({ signal }: CallOptions = {}): Promise<void> {
+  async connected(options: CallOptions = {}): Promise<void> {
+    checkOptionNames('connected', options, ['signal']);
+    const { signal } = options;
     return new Promise((resolve, reject) => {
       const settle = (state: SessionState): void => {
         if (state === 'connecting' || state === 'suspended') return;
@@ -245,7 +248,9 @@ export class SessionHandle {
    * const acl = [{ perms: Permission.all, scheme: 'auth', id: '' }];
    * await client.create('/private', 'for anna alone', { acl });
    */
-  addAuth(scheme: string, auth: Data, { signal }: CallOptions = {}): Promise<void> {
+  async addAuth(scheme: string, auth: Data, options: CallOptions = {}): Promise<void> {
+    checkOptionNames('addAuth', options, ['signal']);
+    const { signal } = options;
     return this.#session.addAuth({ scheme, auth: toBytes(auth) ?? new Uint8Array(0) }, signal);
   }
 

@@ -15,6 +15,7 @@ import type { PathChange } from '../../../core/ensemble/history/range-diff.ts';
 import { Capability, ExtensionOp } from '../../../core/ensemble/jute/extensions.ts';
 import type { Stat } from '../../../core/ensemble/jute/stat.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { CallOptions } from '../requests/call-options.ts';
 import { checkPath } from '../requests/path.ts';
@@ -82,7 +83,8 @@ export class PastHandle extends SessionHandle implements Past {
    */
   at(when: When): PastView {
     let resolved: Promise<Zxid> | null = null;
-    const zxid = (options: CallOptions = {}): Promise<Zxid> => {
+    const zxid = async (options: CallOptions = {}): Promise<Zxid> => {
+      checkOptionNames('a read of the past', options, ['signal']);
       // Looked up only once, so that all reads are of one state. After a failure it is looked up again.
       resolved ??= this.#zxidOf(when, options).catch((error: unknown) => {
         resolved = null;
@@ -125,7 +127,9 @@ export class PastHandle extends SessionHandle implements Past {
    *   changes.map(({ path, type }) => `${type} ${path}`); // → ['created /a/b']
    * }
    */
-  async diff(first: When, last?: When, { path = '/', ...options }: DiffOptions = {}): Promise<readonly PathChange[]> {
+  async diff(first: When, last?: When, options: DiffOptions = {}): Promise<readonly PathChange[]> {
+    checkOptionNames('diff', options, ['path', 'signal']);
+    const { path = '/' } = options;
     checkPath(path);
     const from = await this.#zxidOf(first, options);
     let to = last === undefined ? null : await this.#zxidOf(last, options);
@@ -157,6 +161,7 @@ export class PastHandle extends SessionHandle implements Past {
    * }
    */
   async blame(path: string, options: CallOptions = {}): Promise<Blame> {
+    checkOptionNames('blame', options, ['signal']);
     checkPath(path);
     const { blame } = await this.#askPast({ type: 'blame', path: this.#toServer(path) }, path, options);
     return { ...blame, path };

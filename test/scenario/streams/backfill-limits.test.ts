@@ -69,7 +69,7 @@ t('it names what it cannot backfill, and refuses wrong options', async () => {
   assert.match(await refusalOf(kit.backfill('plain')), 'it is not from definePipeline');
   assert.match(await refusalOf(kit.backfill('p/lost')), 'no keep with the name lost. Choose one of: p/last');
   await refusalOf(kit.backfill('nobody'));
-  await assert.rejects(kit.backfill('p', unchecked({ dryrun: true })), /expected the options from, skipFailed/);
+  await assert.rejects(kit.backfill('p', unchecked({ dryrun: true })), /backfill has no option "dryrun"/);
   await assert.rejects(kit.backfill('p', unchecked({ dryRun: 'no' })), /dryRun: expected true or false/);
   await assert.rejects(kit.backfill('p', unchecked({ from: 'start' })), /from: expected \{ timeMs \}/);
   await simulate(defined((values) => values.to('out')));

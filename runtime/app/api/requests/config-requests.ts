@@ -34,7 +34,7 @@ export const CONFIG_REQUESTS = {
   'pipelines.forget': answered(
     'privileged',
     { pipeline: text(), dryRun: flag(false), dataDir: optional(text()) },
-    (params, { host }) => withData(host, params.dataDir).forget(params.pipeline, params),
+    (params, { host }) => withData(host, params.dataDir).forget(params.pipeline, { dryRun: params.dryRun }),
   ),
   'config.history': answered('read', {}, (_, { host }) => host.liveConfig.history()),
   'config.entry': answered('read', { number: entryNumber }, (params, { host }) => host.liveConfig.entry(params.number)),

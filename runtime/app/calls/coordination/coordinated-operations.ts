@@ -6,6 +6,7 @@
 import { copyData } from '../../../../core/events/envelope/data-copy.ts';
 import { checkPath, jsonOf, pathOf, type ZnodeDefinition } from '../../../../core/hooks/znode-definition.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { withSafeSubscribers } from '../../../events/shared/safe-subscribers.ts';
@@ -140,8 +141,10 @@ export abstract class CoordinatedOperations extends Operations {
   async lock<Result>(
     path: string,
     work: (lock: HeldLock) => Result | Promise<Result>,
-    { timeoutMs, signal }: LockWaitOptions = {},
+    options: LockWaitOptions = {},
   ): Promise<Result> {
+    checkOptionNames('lock', options, ['timeoutMs', 'signal']);
+    const { timeoutMs, signal } = options;
     checkOwnPath(path);
     if (typeof work !== 'function') throw new TypeError(`lock ${path}: expected a function as its work`);
     if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs >= 0 && timeoutMs <= TIMEOUT_MAX_MS))
@@ -191,8 +194,10 @@ export abstract class CoordinatedOperations extends Operations {
    */
   members<Data = unknown>(
     path: string,
-    { as }: { readonly as?: Data | Observable<Data> } = {},
+    options: { readonly as?: Data | Observable<Data> } = {},
   ): Observable<readonly Member<Data>[]> {
+    checkOptionNames('members', options, ['as']);
+    const { as } = options;
     checkOwnPath(path);
     const data = as === undefined ? null : memberData(as, `the member of ${path}`);
     const name = `group ${path}`;

@@ -1,5 +1,6 @@
 /** The options of `app.page`, which are checked before the page's code loads. */
 
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 
 /** The options of `app.page`. */
@@ -15,6 +16,7 @@ export interface AppPageOptions {
 
 /** @throws TypeError */
 export function checkPageOptions(options: AppPageOptions): void {
+  checkOptionNames('page', options, ['base', 'authorize']);
   const { base, authorize } = propertiesOf(options);
   if (typeof authorize !== 'function')
     throw new TypeError(

@@ -39,11 +39,13 @@ import type { StateUpdate, StateUpdatesOptions } from '../../../../core/events/s
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { type HistoryRef, type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { filter, takeWhile } from '../../../kit/rxjs.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import { listStates } from '../../../pipelines/base/state/list-states.ts';
+import { checkCall } from '../../../pipelines/call-options.ts';
 import type { RedriveOptions } from '../../../pipelines/event-path/dead-letters/redrive.ts';
 import type { MapIndex, PauseOptions } from '../../../pipelines/lifecycle/pauses.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
@@ -128,6 +130,7 @@ export abstract class Operations {
    * (await topology.statusOf('ship')).state; // → 'paused'
    */
   async pause(pipeline: string, options?: PauseOptions & MapIndex): Promise<void> {
+    checkCall('pause', options);
     await this.perform('pause', { pipeline, only: options?.only });
   }
 
@@ -160,6 +163,7 @@ export abstract class Operations {
     pipeline: string,
     options: Pick<RedriveOptions, 'filter' | 'limit' | 'perSecond' | 'to' | 'edited'> = {},
   ): Promise<number> {
+    checkOptionNames('redrive', options, ['filter', 'limit', 'perSecond', 'to', 'edited', 'dryRun']);
     return (await this.perform('redrive', { ...copyData(options, 'shared'), pipeline })).redriven;
   }
 
@@ -177,6 +181,7 @@ export abstract class Operations {
    * topology.events('shipped'); // → []
    */
   async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    checkCall('cancel', selection);
     const { key, id } = { ...selection };
     checkSelection({ key, id });
     return await this.perform('cancel', { pipeline, key, id });
@@ -240,6 +245,7 @@ export abstract class Operations {
     key: string,
     options: HistoryOptions = {},
   ): Promise<Value[]> {
+    checkOptionNames('historyOf', options, ['from', 'to', 'timezone', 'limit', 'reverse']);
     const { from, to, timezone, reverse, limit } = options;
     const request = { pipeline: pipelineName(kept), key, ...boundsToSend({ from, to, timezone }), reverse };
     const pages = listPages((page) => this.perform('historyOf', { ...request, after: page.after, limit: page.limit }), {
@@ -287,6 +293,7 @@ export abstract class Operations {
     pipeline: PipelineRef<State>,
     options: StateUpdatesOptions = {},
   ): Observable<StateUpdate<State>> {
+    checkOptionNames('states$', options, ['prefix', 'where', 'onCaughtUp']);
     const { prefix = '', where = {}, onCaughtUp } = options;
     checkString(prefix, 'prefix');
     // Checked here, because JSON would drop an undefined label, and select too many keys.
@@ -424,8 +431,10 @@ export abstract class Operations {
   stream(
     pipeline: string,
     key: string,
-    { after, untilStatus, holds }: StreamOptions & Partial<WholeStreamOptions> & Holds = {},
+    options: StreamOptions & Partial<WholeStreamOptions> & Holds = {},
   ): Observable<unknown> {
+    checkOptionNames('stream', options, ['after', 'untilStatus', 'holds']);
+    const { after, untilStatus, holds } = options;
     return this.observe('stream', { pipeline, key, after: after || null, untilStatus, holds }).pipe(
       filter(({ type }) => type !== 'start'),
       takeWhile(({ type }) => type !== 'ended', true),
@@ -449,8 +458,10 @@ export abstract class Operations {
     pipeline: string,
     key: string,
     request: Request,
-    { untilStatus, holds }: Partial<WholeStreamOptions> & Holds = {},
+    options: Partial<WholeStreamOptions> & Holds = {},
   ): Response {
+    checkOptionNames('streamResponse', options, ['untilStatus', 'holds']);
+    const { untilStatus, holds } = options;
     return streamResponseOf(
       request,
       (after) => this.observe('stream', { pipeline, key, after, untilStatus, holds }),
@@ -474,6 +485,7 @@ export abstract class Operations {
    * await idle.close();
    */
   states<State = unknown>(pipeline: PipelineRef<State>, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
+    checkOptionNames('states', options, ['prefix', 'after', 'limit', 'where', 'raw', 'query']);
     return listStates(
       (request) => this.perform('states', { pipeline: pipelineName(pipeline), ...request }),
       copyData(options, 'shared'),
@@ -493,11 +505,10 @@ export abstract class Operations {
    * await idle.close();
    */
   async countStates(pipeline: string, options: CountOptions): Promise<Record<string, number>> {
-    const { by, prefix, ...others } = { ...options };
-    if ('where' in others && others.where !== undefined)
-      throw new TypeError(
-        'countStates cannot filter with where: count what states lists, or combine the labels into one',
-      );
+    checkOptionNames('countStates', options, ['by', 'prefix'], (name) =>
+      name === 'where' ? 'To filter, count what states lists, or combine the labels into one' : undefined,
+    );
+    const { by, prefix } = { ...options };
     return await this.perform('countStates', { pipeline, by, prefix });
   }
 
@@ -534,6 +545,7 @@ export abstract class Operations {
    * await idle.close();
    */
   entries<Value = unknown>(pipeline: string, key: string, options: EntriesOptions = {}): AsyncIterable<Entry<Value>> {
+    checkOptionNames('entries', options, ['prefix', 'after', 'limit', 'reverse']);
     const { reverse } = options;
     // `Value` is the caller's claim about the JSON.
     return listPages((page) => this.perform('entries', { pipeline, key, ...page, reverse }), options) as AsyncIterable<
@@ -556,6 +568,7 @@ export abstract class Operations {
    * await idle.close();
    */
   async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    checkCall('setState', options);
     await this.perform('setState', { pipeline, key, ...stateChangeOf(key, change, options) });
   }
 
@@ -625,6 +638,7 @@ export abstract class Operations {
    * await recording.close();
    */
   async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    checkCall('timeline', options);
     return await this.perform('timeline', { ...options, key });
   }
 
@@ -643,6 +657,7 @@ export abstract class Operations {
    * topology.deadLetters('ship'); // → []
    */
   async erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
+    checkCall('erase', options);
     return await this.perform('erase', { ...copyData(options, 'shared'), ...checkKeys(keys) });
   }
 
@@ -661,12 +676,8 @@ export abstract class Operations {
    * await meters.close();
    */
   async reprocess(pipeline: string, options: ReprocessOptions = {}): Promise<ReprocessReport> {
-    const { from, downstream, countLate, dryRun, ...others } = copyData(options, 'shared');
-    // A misspelled `dryRun` would delete the state.
-    if (typeof options !== 'object' || Object.keys(others).length > 0)
-      throw new TypeError(
-        `expected the options from, downstream, countLate and dryRun, found ${JSON.stringify(options)}`,
-      );
+    checkOptionNames('reprocess', options, ['from', 'downstream', 'countLate', 'dryRun']);
+    const { from, downstream, countLate, dryRun } = copyData(options, 'shared');
     const wanted = { ...(downstream !== false && { downstream }), ...(countLate !== false && { countLate }) };
     return await this.perform('reprocess', { pipeline, from, dryRun, ...wanted });
   }
@@ -689,10 +700,8 @@ export abstract class Operations {
    * await counting.close();
    */
   async backfill(kept: PipelineRef<unknown>, options: BackfillOptions = {}): Promise<BackfillReport> {
-    const { from, skipFailed, signal, dryRun, ...others } = options;
-    // A misspelled `dryRun` would replace the values.
-    if (typeof options !== 'object' || Object.keys(others).length > 0)
-      throw new TypeError(`expected the options from, skipFailed, signal and dryRun, found ${JSON.stringify(options)}`);
+    checkOptionNames('backfill', options, ['from', 'skipFailed', 'signal', 'dryRun']);
+    const { from, skipFailed, signal, dryRun } = options;
     signal?.throwIfAborted();
     const params = { pipeline: pipelineName(kept), from: copyData(from, 'shared'), skipFailed, dryRun };
     return await this.perform('backfill', params, signal);

@@ -31,6 +31,7 @@ import {
 import type { Log } from '../../../kit/logger.ts';
 import type { Observable } from '../../../kit/rxjs.ts';
 import type { AppControl } from '../../../pipelines/base/plugins/plugin-apps.ts';
+import { checkCall } from '../../../pipelines/call-options.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import type { EventsOptions } from '../../services/observers/typed-events.ts';
@@ -105,6 +106,7 @@ class AppOfPlugin extends CoordinatedOperations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
+    checkCall('request', options);
     const kept = this.#kept(event);
     const send = (started: () => RequestOptions) =>
       this.#gate.call(() => this.#target.topics.request(topic, kept, started()));
@@ -113,6 +115,7 @@ class AppOfPlugin extends CoordinatedOperations {
 
   /** Like `Runtime.events`. */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    checkCall('events', options);
     const name = topicName(topic);
     return this.#observable(`topic ${name}`, () => {
       const events = this.#target.topics.events(topic, options);

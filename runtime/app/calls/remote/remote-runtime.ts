@@ -27,6 +27,7 @@ import {
 } from '../../../../core/hooks/topic-definition.ts';
 import { isoTime } from '../../../../core/kit/iso-time.ts';
 import { merged } from '../../../../core/kit/merged.ts';
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { TransientSet } from '../../../../core/kit/transient-map.ts';
 import type { ObservableClient } from '../../../client/observable-client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
@@ -48,6 +49,7 @@ import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
 import { MergingReaders, type OpenReader, positionAt } from '../../../kit/merging-readers.ts';
 import type { Observable } from '../../../kit/rxjs.ts';
+import { checkCall } from '../../../pipelines/call-options.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import { type EventsOptions, typedEvents } from '../../services/observers/typed-events.ts';
 import { withCallersTrace } from '../../services/taps/callers-trace.ts';
@@ -94,6 +96,7 @@ export async function connectRuntime(
   address: string | URL,
   options: ConnectRuntimeOptions = {},
 ): Promise<RemoteRuntime> {
+  checkOptionNames('connectRuntime', options, ['password', 'ca', 'connectTimeoutMs', 'log']);
   const { log = createLog('client') } = options;
   const link = linkTo(address, { ...options, log });
   try {
@@ -207,8 +210,10 @@ export class RemoteRuntime extends CoordinatedOperations {
   async request<Topic extends TopicRef>(
     topic: Topic,
     event: EventInitOf<Topic>,
-    { signal, ...options }: RequestOptions = {},
+    given: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
+    checkCall('request', given);
+    const { signal, ...options } = given;
     const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
     checkTimeout(timeoutMs);
     const limits = { calledMs: monotonicMs(), timeoutMs, signal, after: this.#subscribed };
@@ -229,6 +234,7 @@ export class RemoteRuntime extends CoordinatedOperations {
    * otherwise reports a gap.
    */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    checkCall('events', options);
     const name = topicName(topic);
     const source = this.#shared<CloudEvent | string>(['events', name], (output) => {
       let place: EventsPiece['place'] = null;

@@ -20,6 +20,7 @@ import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/de
 import type { Plan } from '../../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../../core/events/plan/redaction.ts';
 import { asError, ConfigError } from '../../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import { wallMs } from '../../../kit/clock.ts';
@@ -190,6 +191,7 @@ export class LiveConfig {
 
   /** Returns what `apply` would do, without changing anything. @throws ConfigError or PluginError, as at startup */
   async plan(source: ConfigSource = {}): Promise<ConfigPlan> {
+    checkOptionNames('plan', source, ['file', 'content']);
     return await this.#planOf(await this.#load(source));
   }
 
@@ -198,6 +200,8 @@ export class LiveConfig {
    * @throws ConfigError, PluginError, ConfigConflictError or Error, with the old configuration still running
    */
   async apply(source: ConfigSource = {}, applying: Applying = {}): Promise<AppliedConfig> {
+    checkOptionNames('apply', source, ['file', 'content']);
+    checkOptionNames('apply', applying, ['expected', 'author', 'comment']);
     const apply = async (last: Applied) => await this.#apply(await this.#load(source), last, applying);
     return await this.#alone(apply, applying.expected);
   }
@@ -216,6 +220,7 @@ export class LiveConfig {
    * @throws RangeError if the number is not in the history, or the errors of `apply`
    */
   async rollback(number: number, applying: Applying = {}): Promise<AppliedConfig> {
+    checkOptionNames('rollback', applying, ['expected', 'author', 'comment']);
     const comment = applying.comment ?? `rollback to ${number}`;
     const apply = async (last: Applied) => await this.#apply(await this.#entry(number), last, { ...applying, comment });
     return await this.#alone(apply, applying.expected);

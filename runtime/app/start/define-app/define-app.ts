@@ -15,6 +15,7 @@ import {
   topicName,
 } from '../../../../core/hooks/topic-definition.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { ObservableClient } from '../../../client/observable-client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
@@ -35,6 +36,7 @@ import { createLog, type Log, type Logger, logTo } from '../../../kit/logger.ts'
 import { type GetZnode, mayHoldUpStart, noteAppCall, phases } from '../../../kit/plugin-phases.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
+import { checkCall } from '../../../pipelines/call-options.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { CoordinatedOperations } from '../../calls/coordination/coordinated-operations.ts';
 import type { Coordinator } from '../../calls/coordination/coordinator.ts';
@@ -50,7 +52,7 @@ import type { EventsOptions } from '../../services/observers/typed-events.ts';
 import { type AppHost, type AppOptions, type AppStartOptions, apps, type Definition, logOf } from './definition.ts';
 import { StartHookCalls } from './start-hooks.ts';
 import { AppSubscriptions } from './subscriptions.ts';
-import { lostThreadWarnings, unknownOptionWarnings } from './unknown-options.ts';
+import { checkAppOptions, lostThreadWarnings } from './unknown-options.ts';
 import type { WorkerReader } from './worker-reader.ts';
 
 const FRAMEWORK_COMMAND =
@@ -61,7 +63,7 @@ const FRAMEWORK_COMMAND =
  * is the same app for its data directory, with the new handlers.
  *
  * By default, topics are durable, `strict` is on, a new directory gets one replica, no port opens, and SIGTERM or SIGINT stops it gracefully.
- * @throws TypeError for a handler that is neither a plugin nor a file. Other errors come from the first call.
+ * @throws TypeError for an unknown option, or a handler that is neither a plugin nor a file. Other errors come from the first call.
  */
 export function defineApp(
   given: Omit<AppOptions, 'config' | 'log'> & {
@@ -70,6 +72,7 @@ export function defineApp(
     readonly log?: Log | Logger;
   } = {},
 ): App {
+  checkAppOptions(given);
   const { log } = given;
   const isLogger = typeof log === 'object' && log !== null;
   if (isLogger && [log.info, log.warn, log.error].some((method) => typeof method !== 'function'))
@@ -93,9 +96,7 @@ export function defineApp(
   }
   const definition = { options, number: ++apps().evaluations, evaluatedMs: wallMs() };
   // A handler thread would only repeat the main thread's warnings.
-  if (phases.handlerFile === null)
-    for (const text of [...unknownOptionWarnings(given), ...lostThreadWarnings(options)])
-      logOf(definition)('warn', text);
+  if (phases.handlerFile === null) for (const text of lostThreadWarnings(options)) logOf(definition)('warn', text);
   noteAppCall();
   phases.inspector?.onApp(options);
   return new App(apps().ownThread?.adopt(definition) ?? definition);
@@ -136,6 +137,7 @@ export class App extends CoordinatedOperations {
    * The next call tries again.
    */
   async start(options?: AppStartOptions): Promise<void> {
+    checkOptionNames('start', options, ['standby']);
     // A handler thread does not wait, so that `start().then(subscribe)` still belongs to its import.
     if (isBuilding() || phases.handlerFile === 'importing' || phases.inspector !== undefined) return;
     await this.guardCall(() => this.#withHost((host) => host.start(this.#definition, { standby: options?.standby })));
@@ -186,6 +188,7 @@ export class App extends CoordinatedOperations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
+    checkCall('request', options);
     this.#publishes.flush(topic);
     const kept = this.#mayWait ? copyGiven(event) : event;
     return await this.guardCall(() =>
@@ -195,6 +198,7 @@ export class App extends CoordinatedOperations {
 
   /** Like `Runtime.events`. Subscribing starts the app. */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    checkCall('events', options);
     return this.#deferred((runtime) => runtime.events(topic, options));
   }
 

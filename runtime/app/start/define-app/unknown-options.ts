@@ -1,6 +1,6 @@
-/** The warnings for options that `defineApp` ignores. Data, jobs or the app's thread would otherwise go missing in silence. */
+/** Finds the options that `defineApp` cannot obey. Data, jobs or the app's thread would otherwise go missing in silence. */
 
-import { nearestName } from '../../../../core/kit/nearest-name.ts';
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { callSites } from '../../../kit/call-sites.ts';
 import { type AppOptions, runsPipelines } from './definition.ts';
 
@@ -24,18 +24,18 @@ const KNOWN = Object.keys({
 } satisfies Record<keyof AppOptions, true>);
 
 const PLACES: readonly (readonly [names: readonly string[], advice: (name: string) => string])[] = [
-  [['jobs', 'workflows'], (name) => `list your ${name} in handlers`],
-  [['logger'], () => 'pass your logger as log'],
+  [['jobs', 'workflows'], (name) => `List your ${name} in handlers`],
+  [['logger'], () => 'Pass your logger as log'],
   [
     ['dataDir', 'inMemory', 'replicas', 'ui', 'backup'],
-    (name) => `set ensemble.${name} in the rc file, or pass config: { ensemble: { ${name} } }`,
+    (name) => `Set ensemble.${name} in the rc file, or pass config: { ensemble: { ${name} } }`,
   ],
-  [['ensemble', 'topics', 'propagator'], (name) => `set it in the rc file, or pass config: { ${name} }`],
+  [['ensemble', 'topics', 'propagator'], (name) => `Set it in the rc file, or pass config: { ${name} }`],
 ];
 
-export function unknownOptionWarnings(options: object): readonly string[] {
-  const unknown = Object.entries(options).filter(([name, value]) => value !== undefined && !KNOWN.includes(name));
-  return unknown.map(([name]) => `defineApp ignores the unknown option ${name}: ${adviceFor(name)}`);
+/** @throws TypeError for an unknown option, with its right place */
+export function checkAppOptions(options: object): void {
+  checkOptionNames('defineApp', options, KNOWN, (name) => PLACES.find(([names]) => names.includes(name))?.[1](name));
 }
 
 /** The frames before it are `callSites`, `lostThreadWarnings` and `defineApp`. */
@@ -48,11 +48,4 @@ export function lostThreadWarnings(options: AppOptions): readonly string[] {
   return [
     'ownThread is undefined, so the app runs on the main thread. CommonJS has no import.meta.url: pass __filename, and keep that module out of your bundle. If you want no thread, pass false',
   ];
-}
-
-function adviceFor(name: string): string {
-  const [, advice] = PLACES.find(([names]) => names.includes(name)) ?? [];
-  if (advice !== undefined) return advice(name);
-  const near = nearestName(name, KNOWN);
-  return near === null ? `it takes ${KNOWN.join(', ')}. Other settings belong in the rc file` : `did you mean ${near}?`;
 }

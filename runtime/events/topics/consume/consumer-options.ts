@@ -4,9 +4,13 @@ import type { Observable } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import type { EventDataError, EventOf } from '../../../../core/hooks/topic-definition.ts';
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 
 export const PULL_MAX = 256;
 export const UNACKED_MAX = 100_000;
+const COMMON_OPTIONS = ['group', 'from', 'prefetchBytes', 'stopTimeoutMs', 'onInvalid'];
+const CONSUMER_OPTIONS = [...COMMON_OPTIONS, 'ack', 'unackedMax'];
+const CONSUME_OPTIONS = [...COMMON_OPTIONS, 'concurrency', 'batch'];
 export const STOP_TIMEOUT_MS = 10_000;
 export const TIMER_MAX_MS = 2 ** 31 - 1;
 /** A consumer logs a warning once it has waited this long for the user's code. */
@@ -68,11 +72,9 @@ export type ConsumeWork<Topic, Batch, Result> = (
 export type ConsumeResult<Result> = Awaited<Result> extends Observable<infer Value> ? Value : Awaited<Result>;
 
 /** @throws TypeError, RangeError. A misspelled `ack` would otherwise commit events that were never handled. */
-export function checkConsumerOptions({
-  ack = 'auto',
-  unackedMax = PULL_MAX,
-  stopTimeoutMs = 0,
-}: ConsumerOptions): void {
+export function checkConsumerOptions(options: ConsumerOptions): void {
+  checkOptionNames('consumer', options, CONSUMER_OPTIONS);
+  const { ack = 'auto', unackedMax = PULL_MAX, stopTimeoutMs = 0 } = options;
   if (ack !== 'auto' && ack !== 'manual')
     throw new TypeError(`ack: expected "auto" or "manual", found ${JSON.stringify(ack)}`);
   checkWhole('unackedMax', unackedMax, [1, UNACKED_MAX]);
@@ -84,12 +86,14 @@ export function checkConsumerOptions({
  * @throws TypeError, RangeError
  */
 export function checkConsume(options: ConsumeOptions<ConsumeBatch | undefined>, work: unknown): void {
+  checkOptionNames('consume', options, CONSUME_OPTIONS, (name) =>
+    CONSUMER_OPTIONS.includes(name) ? 'It acknowledges when your work has ended' : undefined,
+  );
   if (typeof options?.group !== 'string') throw new TypeError("consume: expected options such as { group: 'report' }");
   if (typeof work !== 'function') throw new TypeError('consume: expected a function as the third argument');
-  for (const name of ['ack', 'unackedMax'])
-    if (name in options) throw new TypeError(`consume has no option ${name}: it acknowledges when your work has ended`);
-  checkConsumerOptions(options);
-  const { concurrency = 1, batch = { max: 1, ms: 0 } } = options;
+  const { concurrency = 1, batch = { max: 1, ms: 0 }, stopTimeoutMs = 0 } = options;
+  checkOptionNames('the batch of consume', batch, ['max', 'ms']);
+  checkWhole('stopTimeoutMs', stopTimeoutMs, [0, TIMER_MAX_MS]);
   checkWhole('concurrency', concurrency, [1, UNACKED_MAX]);
   checkWhole('batch.max', batch?.max, [1, Math.floor(UNACKED_MAX / concurrency)]);
   checkWhole('batch.ms', batch.ms, [0, TIMER_MAX_MS]);

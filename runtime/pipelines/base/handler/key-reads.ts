@@ -7,6 +7,7 @@ import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import type { StateChange } from '../../../../core/events/state/set-state.ts';
 import type { Entries, TaskStage } from '../../../../core/hooks/key-access.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
+import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { CallMain, MainCall, MainServices } from './main-calls.ts';
@@ -33,6 +34,7 @@ export function entriesOf(key: string, callMain: CallMain, clock?: Clock): Entri
       return JSON.parse((await callMain(GET_ENTRY, { key, name })) ?? 'null') ?? undefined;
     },
     async list<Value>(options: EntriesOptions = {}) {
+      checkOptionNames('entries.list', options, ['prefix', 'after', 'limit', 'reverse']);
       const reverse = options.reverse === true;
       const entries: Entry<Value>[] = [];
       const texts = listPages(async (page) => {

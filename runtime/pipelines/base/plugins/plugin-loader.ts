@@ -78,10 +78,7 @@ export class PluginLoader {
 
   constructor(options: LoaderOptions) {
     this.#options = options;
-    this.hooks = new HookTable(options.report, options.deadline, (text) => {
-      // Each pool thread applies the plugin again.
-      if (options.thread === 'main') options.log.warn(text);
-    });
+    this.hooks = new HookTable(options.report, options.deadline);
     this.apps = options.apps ?? new PluginApps();
   }
 

@@ -1,6 +1,7 @@
 import { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
 
 const hooks = suite('core/hooks');
 
@@ -113,6 +114,40 @@ hooks('a throw in an observing hook is reported and goes no further', () => {
   all.handled.call([], BATCH);
   assert.is(reported.length, 1);
   assert.is(reported[0]?.message, 'plugin bad failed in handled: no');
+});
+
+hooks('a wrong result of a tap of generated fails in the name of its plugin, and never reaches the next tap', () => {
+  const event = { specversion: '1.0', id: '1', source: '/till', type: 'sale' } as const;
+  const callWith = (result: unknown) => {
+    const { table: all } = table();
+    all.tapsFor('audit').generated.tap(() => unchecked(result));
+    all.tapsFor('next').generated.tap((events) => events.filter(({ type }) => type === 'sale'));
+    return all.generated.call([event], BATCH);
+  };
+  for (const result of [1, null, 'sale', event, [1], [event, undefined], [{ type: 'sale' }]])
+    assert.throws(() => callWith(result), isFrom('audit', 'generated'));
+  assert.equal(callWith(undefined), [event]);
+  assert.equal(callWith([{ ...event, id: '2' }, event]), [{ ...event, id: '2' }, event]);
+});
+
+hooks('a wrong report of health, context or recipe counts as an error of its plugin', async () => {
+  const { table: all, reported } = table();
+  const taps = all.tapsFor('odd');
+  taps.health.tap(() => unchecked({ status: 'ok' }));
+  taps.callContext.tap(() => unchecked({ module: 'file:///trace.js' }));
+  taps.attemptContext.tap(() => unchecked(true));
+  taps.handler.for('mail').tap(() => unchecked({ handle() {} }));
+  const [health] = await all.health();
+  assert.match(
+    `${health?.state}: ${health?.detail}`,
+    /^failing: .*odd.*must return \{ state, detail \}.* found \{ status \}/,
+  );
+  assert.equal([...all.callContexts(), ...all.attemptContexts()], []);
+  assert.equal(
+    reported.map(({ plugin, hook }) => `${plugin} ${hook}`),
+    ['odd callContext', 'odd attemptContext'],
+  );
+  assert.throws(() => all.handler.recipeOf('mail'), isFrom('odd', 'handler mail'));
 });
 
 hooks.run();

@@ -581,15 +581,14 @@ t('a run keeps its priority after a wait', async () => {
   assert.equal(calls, ['1', '3', '5']);
 });
 
-t('each tick starts a run with keyPerTick, and the start names what a schedule or a definition lacks', async () => {
+t('each tick starts a run with keyPerTick, and the start names what a schedule lacks', async () => {
   const ticks = (name: string, options: object) => ({
     name,
     topic: 'in',
     generator: { use: 'cron', options: { schedule: '0 * * * *', ...options } },
   });
-  await open(async () => {}, { limit: {} }, [ticks('good', { keyPerTick: true, type: 'start' }), ticks('bad', {})]);
+  await open(async () => {}, {}, [ticks('good', { keyPerTick: true, type: 'start' }), ticks('bad', {})]);
   assert.match(log(), /pipeline bad .*add keyPerTick: true and type: "start"/);
-  assert.match(log(), /unknown option limit: did you mean limit/);
   assert.not.match(log(), /pipeline good/);
   await topology.advance(2 * HOUR);
   assert.equal(await topology.countStates('flow', { by: 'status' }), { done: 2 });

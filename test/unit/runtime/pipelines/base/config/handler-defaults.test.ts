@@ -61,9 +61,6 @@ t("a definition's priorities apply", async () => {
 });
 
 for (const [defined, warning] of [
-  [{ timeout: 5 }, /unknown option timeout: did you mean timeoutMs\?/],
-  [{ attempts: 5 }, /unknown option attempts: did you mean retry/],
-  [{ memoryMiB: 64 }, /unknown option memoryMiB: .*belong in the pipeline's configuration/],
   [{ threads: 2 }, /threads in the handler's definition is ignored: add file/],
   [{ retry: { atempts: 2 } }, /retry.atempts in the handler's definition is ignored: .*attempts/],
   [{ limiter: { max: 5 } }, /limiter in the handler's definition is ignored: expected a name/],
@@ -75,5 +72,10 @@ for (const [defined, warning] of [
     assert.is(calls, 'k0@0');
   });
 }
+
+t('an unknown option is refused, with the nearest one', async () => {
+  await assert.rejects(run({ timeout: 5 }), /definition of video has no option "timeout": .*Did you mean timeoutMs\?/);
+  await assert.rejects(run({ attempts: 5 }), /Did you mean retry/);
+});
 
 t.run();

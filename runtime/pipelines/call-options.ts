@@ -1,0 +1,19 @@
+/** The options of the calls that several kinds of runtime, and `runtime.pipelines`, each implement. */
+
+import { checkOptionNames } from '../../core/kit/option-names.ts';
+
+const KNOWN = {
+  request: ['pipeline', 'timeoutMs', 'signal', 'onDuplicate'],
+  events: ['onGap'],
+  pause: ['only'],
+  cancel: ['key', 'id'],
+  setState: ['ifState', 'raw'],
+  timeline: ['pipeline', 'limit', 'before'],
+  erase: ['pipelines', 'topics', 'dryRun'],
+} as const;
+
+/** @throws TypeError for an unknown option */
+export function checkCall(call: keyof typeof KNOWN, options: unknown): void {
+  // `names.map(app.pause)` passes an index.
+  if (call !== 'pause' || typeof options !== 'number') checkOptionNames(call, options, KNOWN[call]);
+}

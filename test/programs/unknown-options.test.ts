@@ -1,0 +1,188 @@
+/** Walks the public API: each call and definition refuses an option that it does not have, and has each one that its type declares. */
+
+import { firstValueFrom, isObservable } from 'rxjs';
+import { defineApp, start } from 'threadkeeper';
+import * as recipes from 'threadkeeper/client';
+import { definePlugin, fields, type PluginApp } from 'threadkeeper/plugin';
+import { definePipeline, type Stream } from 'threadkeeper/streams';
+import { startTestEnsemble, testTopology } from 'threadkeeper/testing';
+import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
+import { propertiesOf } from '../../core/kit/properties.ts';
+import { findOptionsParameters, type OptionsParameter } from '../release/public-options.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { unchecked } from '../support/unchecked.ts';
+
+const t = suite('programs/unknown options', { timeoutMs: 180_000 });
+const UNKNOWN = 'notAnOption';
+/** The call fails before it connects. */
+const ADDRESS = '127.0.0.1:1';
+/** `pause` has this member only so that it also takes the index that `map` passes. */
+const MAP_INDEX = 'toFixed';
+const WAIT_MS = 5000;
+
+/** The parameters that look like options to the walk, and why it leaves them out. */
+const LEFT_OUT: readonly (readonly [RegExp, string])[] = [
+  [/Error\(/, 'a TypeError would replace the error that you are about to throw'],
+  [/^(\w+Context|Entries|EventLogAccess|ExternalTopic)\./, 'only a running step has one'],
+  [/^(RuntimeOperations|RunsRuntime|TypedRuns)\./, 'a view of a class that the walk calls'],
+  [
+    /^(runsOf\(1|clientConnectString|loadLimit|placeByModulo|backoffMs|emitIdOf|eventTimeMs|EventClock|Pipelines.unfinished)/,
+    'it reads a part of a larger value',
+  ],
+  [/\.peekUntil/, "only a job's handle calls it"],
+];
+
+const run = (): void => {};
+const folder = makeTemporaryDirectory('unknown-options');
+const quiet = { env: {}, log() {} };
+const order = defineWorkflow({ name: 'order', async run() {} });
+const pluginApps: PluginApp[] = [];
+const plugins = [definePlugin({ name: 'caller', apply: (host) => void pluginApps.push(host.app) })];
+const config = { ensemble: { dataDir: folder.path, replicas: 1, clientPort: null } };
+const runtime = await start({ config, ...quiet });
+const guest = await joinRuntime({ config, ...quiet });
+const app = defineApp({ config: { ensemble: { inMemory: true } }, plugins, signals: false, ...quiet });
+await app.start();
+const topology = await testTopology({ handlers: [order] });
+const ensemble = await startTestEnsemble();
+const client = ensemble.client();
+const mutex = new recipes.InterProcessMutex(client, '/mutex');
+
+t.after(async () => {
+  await Promise.all([app.stop(), guest.stop(), topology.close(), ensemble.close()]);
+  await runtime.close();
+  folder.remove();
+});
+
+/** By the name of their exported type. Any other is a recipe that needs only a client and a path. */
+const RECEIVERS: Readonly<Record<string, unknown>> = {
+  App: app,
+  Runtime: runtime,
+  RemoteRuntime: guest,
+  PluginApp: pluginApps[0],
+  TestTopology: topology,
+  TestEnsemble: ensemble,
+  Pipelines: runtime.pipelines,
+  LiveConfig: runtime.liveConfig,
+  Runs: runsOf(topology, order),
+  RunsHandle: runsOf(topology, order),
+  Past: client,
+  Client: client,
+  ObservableClient: client,
+  LocalClient: await ensemble.client({ reads: 'local' }),
+  PastView: client.at(1),
+  ConfigNode: new recipes.ConfigMap(client, '/config').node('limit', fields({})),
+  InterProcessLock: mutex,
+  InterProcessMutex: mutex,
+  InterProcessMultiLock: new recipes.InterProcessMultiLock([mutex]),
+  InterProcessSemaphoreV2: new recipes.InterProcessSemaphoreV2(client, '/leases', 1),
+  DistributedDoubleBarrier: new recipes.DistributedDoubleBarrier(client, '/pair', 2),
+  GroupMember: new recipes.GroupMember(client, '/group', 'ada'),
+  LeaderSelector: new recipes.LeaderSelector(client, '/selector', run),
+  Migrations: new recipes.Migrations(client, '/migrations', []),
+  SharedCount: new recipes.SharedCount(client, '/count', 0),
+};
+
+/** The other arguments of the calls that check those first. Elsewhere, each is a path. */
+const ARGUMENTS: Readonly<Record<string, (options: object, stream: unknown) => readonly unknown[]>> = {
+  defineJob: (options) => [{ name: 'mail', run, ...options }],
+  defineWorkflow: (options) => [{ name: 'order', run, ...options }],
+  definePipeline: (options) => ['visits', run, options],
+  connect: (options) => [ADDRESS, options],
+  Client: (options) => [ADDRESS, options],
+  ObservableClient: (options) => [ADDRESS, options],
+  ...Object.fromEntries(
+    ['Client', 'ObservableClient', 'LocalClient'].map((owner) => [
+      `${owner}.multi`,
+      (options: object) => [[], options],
+    ]),
+  ),
+  runsOf: (options) => [topology, order, options],
+  'Stream.scan': (options) => [run, 0, options],
+  'Stream.mapAsync': (options) => [run, options],
+  'Stream.groupBy': (options) => [run, options],
+  'Stream.window': (options) => [{ tumbling: { sizeMs: 1 } }, options],
+  'Stream.join': (options, other) => [other, options],
+  'Stream.lookup': (options, other) => [other, options],
+  'Stream.combineLatest': (options, other) => [other, options],
+  'Stream.to': (options) => ['results', options],
+};
+
+const nameOf = ({ owner, method }: OptionsParameter): string => (method === null ? owner : `${owner}.${method}`);
+const titleOf = (parameter: OptionsParameter): string => `${nameOf(parameter)}(${parameter.position})`;
+
+function argumentsOf(parameter: OptionsParameter, stream?: unknown): readonly unknown[] {
+  const options = { [UNKNOWN]: 1 };
+  const paths = Array.from({ length: parameter.position }, () => (parameter.owner === 'LiveConfig' ? {} : '/path'));
+  return ARGUMENTS[nameOf(parameter)]?.(options, stream) ?? [...paths, options];
+}
+
+function invoke(receiver: unknown, name: string, args: readonly unknown[]): unknown {
+  const callable: (...args: unknown[]) => unknown = unchecked(propertiesOf(receiver)[name]);
+  return /^[A-Z]/.test(name) ? Reflect.construct(callable, args) : Reflect.apply(callable, receiver, args);
+}
+
+function defineWithStep(parameter: OptionsParameter, step: string): unknown {
+  return definePipeline('visits', (from) => {
+    const made = invoke(from('pages'), step, argumentsOf(parameter, from('users')));
+    const stream = propertiesOf(made).aggregate ? invoke(made, 'aggregate', [{ count: { by: 'count' } }]) : made;
+    return unchecked<Stream<unknown>>(stream).to('results');
+  });
+}
+
+async function call(parameter: OptionsParameter): Promise<unknown> {
+  const { entry, owner, method } = parameter;
+  if (method === null) return invoke(await import(entry), owner, argumentsOf(parameter));
+  if (owner === 'Stream') return defineWithStep(parameter, method);
+  const receiver = RECEIVERS[owner] ?? invoke(recipes, owner, [client, '/recipe']);
+  const result = invoke(receiver, method, argumentsOf(parameter));
+  if (isObservable(result)) return await firstValueFrom(result);
+  const iterable = unchecked<Partial<AsyncIterable<unknown>> | undefined>(result);
+  return await (iterable?.[Symbol.asyncIterator]?.().next() ?? result);
+}
+
+/** @returns what is wrong with the call's response to an unknown option */
+async function faultIn(parameter: OptionsParameter): Promise<string | null> {
+  const waits = new Promise((resolve) => setTimeout(resolve, WAIT_MS, 'it waits').unref());
+  const message = String(await Promise.race([call(parameter).then(() => 'it ignores it', String), waits]));
+  if (!message.includes(UNKNOWN)) return message;
+  // The steps of a stream and the test ensemble have schemas, which refuse it in their own words.
+  if (!message.includes('has no option')) return null;
+  const listed: readonly string[] = message.match(/[\w$]+/g) ?? [];
+  const missing = parameter.names.filter((name) => !listed.includes(name) && name !== MAP_INDEX);
+  return missing.length === 0 ? null : `it does not list ${missing.join(', ')}: ${message}`;
+}
+
+t('each call and definition refuses an unknown option, and lists all that its type has', async () => {
+  const parameters = findOptionsParameters();
+  const titles = parameters.map(titleOf);
+  for (const title of ['App.cancel(1)', 'defineHandler(0)', 'Stream.join(1)']) assert.ok(titles.includes(title), title);
+  const faults = LEFT_OUT.flatMap(([pattern]) =>
+    titles.some((one) => pattern.test(one)) ? [] : `nothing is ${pattern}`,
+  );
+  for (const parameter of parameters.filter((one) => !LEFT_OUT.some(([pattern]) => pattern.test(titleOf(one))))) {
+    const fault = await faultIn(parameter);
+    if (fault !== null) faults.push(`${titleOf(parameter)}: ${fault}`);
+  }
+  assert.is(faults.join('\n'), '');
+});
+
+t("the options of a run's start, which its type spreads, are checked too", async () => {
+  await assert.rejects(runsOf(topology, order).start(1, unchecked({ delay: 5 })), /start has no option "delay"/);
+});
+
+t('a refusal suggests the nearest name, and an undefined option is no mistake', async () => {
+  await assert.rejects(
+    app.lock('/report', run, unchecked({ timeout: 0 })),
+    /lock has no option "timeout": use timeoutMs, signal. Did you mean timeoutMs\?$/,
+  );
+  await assert.rejects(
+    app.lock('/report', run, unchecked(5000)),
+    /lock needs an object for its options, found a number/,
+  );
+  assert.is(await app.lock('/report', () => 'ran', unchecked({ timeout: undefined })), 'ran');
+});
+
+t.run();
