@@ -3,9 +3,9 @@
 import { definePipeline, type Stream } from '../../plugins/streams/index.ts';
 import { defineJob, type RunsHandle, runsOf } from '../../plugins/workflow/index.ts';
 import { defineApp } from '../../runtime/app/index.ts';
-import { joinRuntime } from '../support/join-runtime.ts';
 import { testTopology } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';
+import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

@@ -82,7 +82,7 @@ for (const [kind, open] of Object.entries(KINDS)) {
     await assert.rejects(collect(runtime.tasks('keys', 5 as never)), /expected a .*string/);
     await assert.rejects(runtime.countStates('keys', { by: 'status', prefix: null as never }), /expected a string/);
     const filtered = { by: 'status', where: { plan: 'free' } };
-    await assert.rejects(runtime.countStates('keys', filtered), /cannot filter/);
+    await assert.rejects(runtime.countStates('keys', filtered), /To filter, count what states lists/);
   });
 }
 

@@ -504,11 +504,17 @@ async function checkHandler(
   if (step === null || source === undefined) return null;
   const { name, plugin, recipe } = step;
   const limiters = Object.keys(assemble.config.limiters ?? {});
-  const { config, warnings } = withDefaults(given, recipe.defaults, {
+  const {
+    config,
+    warnings,
+    problems: ofDefinition,
+  } = withDefaults(given, recipe.defaults, {
+    origin: `the definition of ${name}`,
     limiters,
     isAfterOperators: operators.length > 0,
     hasRuns: recipe.view?.runs !== undefined,
   });
+  problems.push(...ofDefinition);
   const configured = recipe.view?.runs && configuredOf(given);
   const startOn = loader.plugins.get(plugin)?.startOn;
   const { threads, timeoutMs, memoryMiB } = config;

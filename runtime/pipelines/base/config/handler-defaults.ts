@@ -1,7 +1,8 @@
 /**
  * Applies the settings of a handler's definition. The configuration wins, value by value.
  *
- * A definition's wrong value is left out with a warning. It is no error, because earlier releases ran such handlers.
+ * A wrong value in a definition is refused like one in the configuration. A setting that only changes where or how soon the work runs,
+ * and cannot apply here, gets a warning.
  */
 
 import { isSame } from '../../../../core/events/plan/differences.ts';
@@ -26,6 +27,8 @@ import {
 } from './pipeline-config.ts';
 
 interface HandlerPlace {
+  /** Names the definition in a problem. */
+  readonly origin: string;
   /** The names in the section `limiters`. */
   readonly limiters: readonly string[];
   readonly isAfterOperators: boolean;
@@ -35,21 +38,24 @@ interface HandlerPlace {
 export function withDefaults(
   config: HandlerConfig & WithWritten,
   defaults: HandlerDefaults = {},
-  { limiters, isAfterOperators, hasRuns }: HandlerPlace,
-): { readonly config: HandlerConfig; readonly warnings: readonly string[] } {
+  { origin, limiters, isAfterOperators, hasRuns }: HandlerPlace,
+): {
+  readonly config: HandlerConfig;
+  readonly warnings: readonly string[];
+  readonly problems: readonly ConfigProblem[];
+} {
   const warnings = [...threadWarnings(config, defaults), ...poolWarnings(config)];
   if (hasRuns && config[WRITTEN]?.batchMax !== undefined)
     warnings.push('batchMax forms no batches of jobs or steps: set concurrency to run several at once');
-  if (Object.values(defaults).every((value) => value === undefined)) return { config, warnings };
+  if (Object.values(defaults).every((value) => value === undefined)) return { config, warnings, problems: [] };
   const problems: ConfigProblem[] = [];
-  const report = { problems, originOf: () => '' };
+  const report = { problems, originOf: () => origin };
   const defined = readSetting(written(HANDLER_SETTINGS), { ...defaults, use: 'itself' }, { key: '', report }) ?? {};
-  for (const { key, expected, found } of problems)
-    warnings.push(ignored(key, `expected ${expected}${found === null ? '' : `, found ${found}`}`));
   let values = resolveSettings<DefinableValues>(defined, config[WRITTEN]);
   // The configuration's own values have passed both checks.
   if (typeof values.limiter === 'string' && !limiters.includes(values.limiter)) {
-    warnings.push(ignored('limiter', `add ${values.limiter} to the section "limiters" of the configuration`));
+    const expected = 'a name from the section "limiters" of the configuration';
+    problems.push({ origin, key: 'limiter', expected, found: values.limiter });
     values = { ...values, limiter: null };
   }
   const { perTenant, ...limits } = values.limits ?? {};
@@ -63,7 +69,7 @@ export function withDefaults(
   // The definition's `threads` replaces only the default of 1. A 0 must stay: a test topology sets it, and so does a handler without a
   // file.
   const threads = config.threads === 1 ? (values.threads ?? 1) : config.threads;
-  return { config: { ...config, threads, ...definableSettings(values), ...edited }, warnings };
+  return { config: { ...config, threads, ...definableSettings(values), ...edited }, warnings, problems };
 }
 
 /** The `retry` and `timeoutMs` that the configuration sets explicitly. A job or a workflow has its own defaults for the rest. */

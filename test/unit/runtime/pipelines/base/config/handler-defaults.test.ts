@@ -1,4 +1,4 @@
-/** Options count in a handler's definition, and one that cannot count gets a warning. */
+/** Options count in a handler's definition, and a wrong one is refused. */
 
 import type { HandlerSettings } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
@@ -60,18 +60,17 @@ t("a definition's priorities apply", async () => {
   assert.is((await run({ ...LONG, priorities: true }, {}, [3, 5, 1])).calls, 'k0@0 k2@5 k1@10');
 });
 
-for (const [defined, warning] of [
-  [{ threads: 2 }, /threads in the handler's definition is ignored: add file/],
-  [{ retry: { atempts: 2 } }, /retry.atempts in the handler's definition is ignored: .*attempts/],
-  [{ limiter: { max: 5 } }, /limiter in the handler's definition is ignored: expected a name/],
-  [{ limiter: 'cpu' }, /ignored: add cpu to the section "limiters"/],
-] as const) {
-  t(`${JSON.stringify(defined)} gets a warning, and the other options still apply`, async () => {
-    const { calls, log } = await run({ ...LONG, ...defined });
-    assert.match(log, warning);
-    assert.is(calls, 'k0@0');
-  });
-}
+t('threads without a file get a warning, and the other options still apply', async () => {
+  const { calls, log } = await run({ ...LONG, threads: 2 });
+  assert.match(log, /threads in the handler's definition is ignored: add file/);
+  assert.is(calls, 'k0@0');
+});
+
+t('a wrong value is refused, so that no handler runs without its limits', async () => {
+  await assert.rejects(run({ retry: { atempts: 2 } }), /the definition of video: retry.atempts: .*attempts/);
+  await assert.rejects(run({ limiter: { max: 5 } }), /the definition of video: limiter: expected a name/);
+  await assert.rejects(run({ limiter: 'cpu' }), /limiter: expected a name from the section "limiters".*cpu/);
+});
 
 t('an unknown option is refused, with the nearest one', async () => {
   await assert.rejects(run({ timeout: 5 }), /definition of video has no option "timeout": .*Did you mean timeoutMs\?/);
