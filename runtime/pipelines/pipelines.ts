@@ -512,6 +512,6 @@ export class Pipelines {
 
   /** @internal */
   betweenReloads<Result>(act: () => Promise<Result>): Promise<Result> {
-    return this.lock.run('a change of the catalog', act);
+    return this.lock.chore('a change of the catalog', act);
   }
 }

@@ -117,7 +117,7 @@ export class Lifecycle {
    */
   async lend(pipeline: string, lease: GeneratorLease): Promise<void> {
     this.#running.leases.set(pipeline, lease);
-    await this.#running.lock.run('a handover of a generator', async () => {
+    await this.#running.lock.chore('a handover of a generator', async () => {
       const checked = this.#storedAs(pipeline);
       if (checked !== undefined && this.#running.leases.get(pipeline) === lease)
         await this.startSource(checked, this.#running.services);
@@ -127,7 +127,7 @@ export class Lifecycle {
   /** Stops a pipeline's generator. Resolves once its events and checkpoint are written, or the lease is lost. */
   async withdraw(pipeline: string): Promise<void> {
     if (!this.#running.leases.delete(pipeline)) return;
-    await this.#running.lock.run('a handover of a generator', async () => {
+    await this.#running.lock.chore('a handover of a generator', async () => {
       const checked = this.#storedAs(pipeline);
       if (checked !== undefined)
         await this.#running.byName.get(checked.config.name)?.removeSource(this.#running.services.closing);
@@ -179,7 +179,7 @@ export class Lifecycle {
     const merging = backlog === 'handle' ? this.#finishMerges(boundOf) : [];
     if (merging.length > 0) await Promise.all(merging);
     this.#running.beginStop(backlog);
-    await this.#running.lock.untilReleased('a reload');
+    await this.#running.lock.untilReleased('reload');
     const ending = this.#running.checked.pipelines.flatMap(({ config }) => {
       const pipeline = this.#running.byName.get(config.name);
       return pipeline === undefined ? [] : { pipeline, boundMs: boundOf(config) };

@@ -1,111 +1,179 @@
 /**
- * Decides which operations on the pipelines may overlap. Each wait and each refusal names the holder.
+ * Lets long operations begin as overlaps.ts says, in the order of their calls. Each wait and each refusal names its cause.
  *
- *     run       one holder at a time, in the order of the calls. A second reload is refused instead of queued
- *     redrive   one for each pipeline, beside any holder but an erase or a reprocess: it could bring back a dead letter that it has already read
- *     copy      the whole of a move's command, beside any holder but those two: the copy would keep what that removes
- *     beside    a backfill until its switch. It ends before a holder begins that changes what it reads or replaces
- *     heldFor   lasts for a whole move, across calls, and refuses everything that would write
+ *     claim ─▶ refused by an earlier claim? ─▶ wait ─▶ refused by what is under way now? ─▶ abort others ─▶ begun ─▶ release
+ *
+ * A claim waits only for earlier ones, so no two wait for each other.
  */
 
-import { SerialQueue } from '../../../core/kit/serial-queue.ts';
+import { OPERATIONS, type Operation, type Unfinished, type Verdict, verdictOf } from './overlaps.ts';
 
-type Holder =
-  | 'a reload'
-  | 'an erase'
-  | 'a dry run'
-  | 'a move'
-  | 'a growth'
-  | 'a seek'
-  | 'a reprocess'
-  | 'a backfill'
-  | 'a conversion'
-  | 'a change of the catalog'
-  | 'a handover of a generator';
+export interface ClaimOptions {
+  /** For messages. Default: that of its operation. */
+  readonly name?: string;
+  /** The only one that it concerns. Default: all. */
+  readonly pipeline?: string;
+  /** Asks a backfill to end, and to release its claim. */
+  readonly abort?: (by: string) => void;
+}
 
-/** They delete what a redrive or the copy of a move would bring back. */
-const DELETING: ReadonlySet<Holder | undefined> = new Set(['an erase', 'a reprocess']);
+export interface Claim {
+  /** Rejects with a refusal. */
+  readonly begun: Promise<void>;
+  /** Call it in any case. Idempotent. */
+  release(): void;
+}
 
-const HARMLESS: ReadonlySet<Holder> = new Set([
-  'a dry run',
-  'a backfill',
-  'a conversion',
-  'a change of the catalog',
-  'a handover of a generator',
-]);
+interface Activity {
+  readonly kind: Operation | Unfinished;
+  readonly name?: string;
+  readonly pipeline?: string | undefined;
+}
+
+interface Entry extends ClaimOptions {
+  readonly kind: Operation;
+  readonly name: string;
+  readonly released: Promise<void>;
+  hasBegun: boolean;
+}
+
+/** A pipeline that waits for the rest of a reprocess, or for a conversion. */
+export interface UnfinishedWork {
+  readonly kind: Exclude<Unfinished, 'held'>;
+  readonly pipeline: string;
+}
+
+export interface LockOptions {
+  readonly log: (text: string) => void;
+  readonly unfinished: () => Iterable<UnfinishedWork>;
+}
 
 export class PipelineLock {
+  readonly #options: LockOptions;
+  /** In the order of their calls. */
+  readonly #entries = new Set<Entry>();
+  #heldFor: string | null = null;
+
+  constructor(options: LockOptions) {
+    this.#options = options;
+  }
+
   /** Why a move has stopped the pipelines; null if none has. */
-  heldFor: string | null = null;
-  readonly #queue = new SerialQueue();
-  /** The first holds the lock, and the others wait. */
-  readonly #claims: { readonly holder: Holder; readonly released: Promise<void> }[] = [];
-  readonly #redrives = new Set<string>();
-  readonly #beside = new Set<(holder: Holder) => Promise<void>>();
-  #copies = 0;
-  readonly #log: (text: string) => void;
-
-  constructor(log: (text: string) => void) {
-    this.#log = log;
+  get heldFor(): string | null {
+    return this.#heldFor;
   }
 
-  get hasRedrives(): boolean {
-    return this.#redrives.size > 0;
+  /** Null ends the hold. */
+  hold(reason: string | null): void {
+    this.#heldFor = reason;
   }
 
-  async run<Result>(holder: Holder, task: () => Promise<Result>): Promise<Result> {
-    if (holder === 'a reload' && this.#claims.some((claim) => claim.holder === holder))
-      throw new Error('another reload of the pipelines is in progress: try again when it has finished');
-    const [first] = this.#claims;
-    if (first !== undefined && first.holder !== holder) this.#log(`${holder} waits for ${first.holder}`);
-    const result = this.#queue.run(async () => {
-      try {
-        const [busy] = this.#redrives;
-        if (DELETING.has(holder) && busy !== undefined)
-          throw new Error(`pipeline ${busy} has a redrive in progress: wait until it finishes`);
-        if (DELETING.has(holder) && this.#copies > 0)
-          throw new Error('events move is copying topics: wait until it finishes');
-        if (this.#beside.size > 0 && !HARMLESS.has(holder))
-          await Promise.all(Array.from(this.#beside, (end) => end(holder)));
-        return await task();
-      } finally {
-        this.#claims.shift();
-      }
-    });
-    this.#claims.push({ holder, released: this.#queue.settled() });
-    return await result;
-  }
-
-  /** Call it while you hold the lock. @param end  resolves once your work has ended, and never rejects @returns what to call when you are done */
-  beside(end: (holder: string) => Promise<void>): () => void {
-    this.#beside.add(end);
-    return () => this.#beside.delete(end);
-  }
-
-  async redrive<Result>(pipeline: string, task: () => Promise<Result>): Promise<Result> {
-    const holder = this.#claims[0]?.holder;
-    if (DELETING.has(holder)) throw new Error(`${holder} is in progress: wait until it finishes`);
-    if (this.#redrives.has(pipeline))
-      throw new Error(`pipeline ${pipeline} already has a redrive in progress: wait until it finishes`);
-    this.#redrives.add(pipeline);
-    return await task().finally(() => this.#redrives.delete(pipeline));
-  }
-
-  /** Waits for a running erase or reprocess. @returns a function that allows those again */
-  async beginCopy(): Promise<() => void> {
-    this.#copies += 1;
-    await this.#claims.findLast(({ holder }) => DELETING.has(holder))?.released;
-    return () => {
-      this.#copies -= 1;
-    };
-  }
-
+  /** For a single write, which needs no claim. */
   checkNotHeld(): void {
-    if (this.heldFor !== null) throw new RangeError(this.heldFor);
+    if (this.#heldFor !== null) throw new RangeError(this.#heldFor);
   }
 
-  /** Waits for those that hold the lock or wait for it now: all, or those of one kind. Never rejects. */
-  async untilReleased(holder?: Holder): Promise<void> {
-    await this.#claims.findLast((claim) => holder === undefined || claim.holder === holder)?.released;
+  async run<Result>(kind: Operation, task: () => Promise<Result>, options: ClaimOptions = {}): Promise<Result> {
+    const { begun, release } = this.claim(kind, options);
+    try {
+      await begun;
+      return await task();
+    } finally {
+      release();
+    }
   }
+
+  claim(kind: Operation, options: ClaimOptions = {}): Claim {
+    let onReleased = (): void => {};
+    const released = new Promise<void>((resolve) => (onReleased = resolve));
+    const entry: Entry = { name: OPERATIONS[kind], ...options, kind, released, hasBegun: false };
+    const earlier = [...this.#entries];
+    const refusal = this.#refusalBy(earlier, entry);
+    if (refusal !== null) return { begun: Promise.reject(refusal), release: onReleased };
+    this.#entries.add(entry);
+    const release = (): void => {
+      this.#entries.delete(entry);
+      onReleased();
+    };
+    return { begun: this.#begin(entry, earlier), release };
+  }
+
+  async #begin(entry: Entry, earlier: readonly Entry[]): Promise<void> {
+    const awaited = judged('wait', entry, earlier);
+    const [first] = awaited;
+    if (first !== undefined && first.name !== entry.name) this.#options.log(`${entry.name} waits for ${first.name}`);
+    await Promise.all(awaited.map(({ released }) => released));
+    this.check(entry.kind, entry.pipeline);
+    entry.hasBegun = true;
+    const aborted = judged('abort', entry, earlier).filter((one) => this.#entries.has(one));
+    for (const { abort } of aborted) abort?.(entry.name);
+    await Promise.all(aborted.map(({ released }) => released));
+  }
+
+  /** For an operation, or a part of one, that needs no turn. @throws its refusal */
+  check(kind: Operation, pipeline?: string): void {
+    const refusal = this.refusalOf(kind, pipeline);
+    if (refusal !== null) throw refusal;
+  }
+
+  /** Why the operation could not begin now, or null. It changes nothing. */
+  refusalOf(kind: Operation, pipeline?: string): Error | null {
+    const held: readonly Activity[] = this.#heldFor === null ? [] : [{ kind: 'held' }];
+    const begun = [...this.#entries].filter(({ hasBegun }) => hasBegun);
+    return this.#refusalBy([...held, ...this.#options.unfinished(), ...begun], { kind, pipeline });
+  }
+
+  #refusalBy(others: readonly Activity[], beginning: Activity & { readonly kind: Operation }): Error | null {
+    const [other] = judged('refuse', beginning, others);
+    if (other === undefined) return null;
+    const { kind, name, pipeline } = other;
+    switch (kind) {
+      case 'held':
+        return new RangeError(`${this.#heldFor}`);
+      case 'unreprocessed':
+        return new Error(`pipeline ${pipeline} is being reprocessed: wait until it runs again`);
+      case 'conversion':
+        return new RangeError(
+          `pipeline ${pipeline} is being upgraded: wait until it runs here. "threadkeeper status" says why`,
+        );
+      case 'reload':
+        return new Error('another reload of the pipelines is in progress: try again when it has finished');
+      case 'redrive':
+      case 'dryRedrive':
+        return new Error(`pipeline ${pipeline} already has a redrive in progress: wait until it finishes`);
+      case 'copy':
+        return new Error('events move is copying topics: wait until it finishes');
+      default:
+        return new Error(`${name} is in progress: wait until it finishes`);
+    }
+  }
+
+  /** Runs something short while no operation changes the pipelines. @param name  for messages */
+  chore<Result>(name: string, task: () => Promise<Result>): Promise<Result> {
+    return this.run('chore', task, { name });
+  }
+
+  /** Whether one has begun, or waits to. */
+  has(kind: Operation): boolean {
+    return [...this.#entries].some((entry) => entry.kind === kind);
+  }
+
+  /** Waits for the present claims of one kind. Default: for all that take turns. Never rejects. */
+  async untilReleased(kind?: Operation): Promise<void> {
+    const all = [...this.#entries];
+    const awaited =
+      kind === undefined ? judged('wait', { kind: 'chore' }, all) : all.filter((one) => one.kind === kind);
+    await Promise.all(awaited.map(({ released }) => released));
+  }
+}
+
+/** Those of the others that have this verdict for the operation. */
+function judged<Other extends Activity>(
+  verdict: Verdict,
+  { kind, pipeline }: Activity & { readonly kind: Operation },
+  others: readonly Other[],
+): readonly Other[] {
+  const hasCommonPipeline = (other: Other): boolean =>
+    pipeline === undefined || other.pipeline === undefined || other.pipeline === pipeline;
+  return others.filter((other) => verdictOf(kind, other.kind) === verdict && hasCommonPipeline(other));
 }

@@ -53,7 +53,7 @@ import { openOwnTopic } from './open-topics.ts';
 import { OtherPools } from './other-pools.ts';
 import { Pauses } from './pauses.ts';
 import type { Pipeline } from './pipeline.ts';
-import { PipelineLock } from './pipeline-lock.ts';
+import { PipelineLock, type UnfinishedWork } from './pipeline-lock.ts';
 import { Rounds } from './rounds.ts';
 
 /** @param signal  cancels all waits */
@@ -157,7 +157,7 @@ export class RunningPipelines {
     this.upgrade = options.upgrade;
     this.origin = options.origin ?? 'configuration';
     this.wrapHandler = options.wrapHandler;
-    this.lock = new PipelineLock((text) => seams.log.info(text));
+    this.lock = new PipelineLock({ log: (text) => seams.log.info(text), unfinished: () => this.#unfinished() });
     this.config = options.config;
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
@@ -255,6 +255,14 @@ export class RunningPipelines {
   conversionOf(name: string): PendingConversion | undefined {
     const { conversions } = this.services;
     return conversions.size === 0 ? undefined : conversions.get(this.configOf(name).storedName);
+  }
+
+  *#unfinished(): Iterable<UnfinishedWork> {
+    const { conversions } = this.services;
+    for (const { name: pipeline, storedName } of this.config.pipelines) {
+      if (this.byName.get(pipeline)?.reprocess != null) yield { kind: 'unreprocessed', pipeline };
+      if (conversions.has(storedName)) yield { kind: 'conversion', pipeline };
+    }
   }
 
   /** Resolves at once unless the pipeline waits for its conversion. */

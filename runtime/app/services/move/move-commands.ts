@@ -125,11 +125,12 @@ async function mergingIn({ log }: MoveContext): Promise<readonly string[]> {
 }
 
 async function* withoutErases<Piece>(pipelines: Pipelines, copy: AsyncGenerator<Piece>): AsyncGenerator<Piece> {
-  const end = await pipelines.lock.beginCopy();
+  const { begun, release } = pipelines.lock.claim('copy');
   try {
+    await begun;
     yield* copy;
   } finally {
-    end();
+    release();
   }
 }
 

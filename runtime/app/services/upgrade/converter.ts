@@ -142,7 +142,7 @@ export class DefinitionConverter implements Converter {
     const { seams, draining: signal } = this.#running.services;
     const attempt = async (): Promise<void> => {
       while (!(await this.#convert(storedName, pending))) await seams.clock.wait(LOOK_MS, signal);
-      const pipeline = await this.#running.lock.run('a conversion', () => this.#resume(storedName));
+      const pipeline = await this.#running.lock.chore('a conversion', () => this.#resume(storedName));
       if (pipeline === null) return await pending.oldKeep?.close('keep');
       onResumed(pipeline);
       this.#host.onConverted();
@@ -162,7 +162,7 @@ export class DefinitionConverter implements Converter {
     if (checked === undefined) return true;
     const { stored, due } = await this.#look(checked);
     if (due.length === 0) return true;
-    if (this.#running.lock.heldFor !== null) return false;
+    if (this.#running.lock.refusalOf('conversion') !== null) return false;
     pending.step = 'another process converts its data of release 0.1.2';
     const claim = await Claim.take(stored);
     if (claim === null) return false;

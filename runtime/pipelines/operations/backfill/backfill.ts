@@ -84,29 +84,21 @@ export class Backfill {
 
   /** Runs until it is done, or something else needs the definition. */
   async #untilEnded(signal: AbortSignal, end: (cause: string) => void): Promise<BackfillReport> {
-    const { lock } = this.#running;
-    const stops: (() => void)[] = [];
     signal.addEventListener('abort', () => (this.isEnding = !this.isSwitching), { once: true });
-    let onEnded = (): void => {};
-    const ended = new Promise<void>((resolve) => (onEnded = resolve));
-    const giveWay = (holder: string): Promise<void> => {
-      end(`${holder} has begun. Repeat it after that`);
-      return ended;
-    };
-    const begin = async (): Promise<void> => {
-      signal.throwIfAborted();
-      // The holder before may have replaced its steps.
-      this.#live = new LiveDefinition(this.#running, this.#table, this.#request);
-      stops.push(lock.beside(giveWay), this.#live.watch(end));
-    };
+    const abort = (by: string): void => end(`${by} has begun. Repeat it after that`);
+    const { begun, release } = this.#running.lock.claim('backfill', { pipeline: this.#live.name, abort });
+    let stopWatching = (): void => {};
     try {
-      await raceAbort(lock.run('a backfill', begin), signal);
+      await raceAbort(begun, signal);
+      // The operation before may have replaced its steps.
+      this.#live = new LiveDefinition(this.#running, this.#table, this.#request);
+      stopWatching = this.#live.watch(end);
       return await this.#compute(signal);
     } catch (error) {
       throw signal.aborted && !this.isSwitching ? signal.reason : error;
     } finally {
-      for (const stop of stops) stop();
-      onEnded();
+      stopWatching();
+      release();
     }
   }
 
@@ -181,7 +173,7 @@ export class Backfill {
   async #switchWhenReady(work: Work): Promise<number> {
     const { signal } = work;
     for (let looks = 1; ; looks += 1) {
-      const trying = this.#running.lock.run('a backfill', () => this.#tryToSwitch(work));
+      const trying = this.#running.lock.run('switch', () => this.#tryToSwitch(work));
       // It must not wait for the lock, because a holder may wait for its end.
       const outcome = await raceAbort(trying, signal).catch((error: unknown) =>
         this.isSwitching ? trying : Promise.reject(error),

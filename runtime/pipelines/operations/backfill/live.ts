@@ -57,10 +57,10 @@ export class LiveDefinition {
     const [recipeOf, sink] = [recipeIn(running, this.name), this.#pipeline.stages.sink?.sink];
     if (recipeOf === undefined)
       throw this.refusal(`it is not from definePipeline. Run: threadkeeper events reprocess ${this.name}`);
-    if (running.lock.heldFor !== null) throw this.refusal(running.lock.heldFor);
+    const refusal = running.lock.refusalOf('backfill', this.name);
+    if (refusal !== null) throw this.refusal(refusal.message);
     const runner = sink?.parts.options.runner;
-    const isReprocessed =
-      this.#pipeline.reprocess !== null || running.services.rounds.countsLate(this.config.storedName);
+    const isReprocessed = running.services.rounds.countsLate(this.config.storedName);
     if (sink === undefined || !(runner instanceof OperatorRunner) || isReprocessed)
       throw this.refusal('it is being reprocessed or reloaded. Wait until it has caught up');
     if (sink.intake.store.kind !== 'durable')
@@ -200,7 +200,7 @@ export class LiveDefinition {
     await this.checkNothingIsAside(signal);
     this.checkDisk();
     if (cut.hasDueResults) return 'results wait';
-    if (this.#running.lock.hasRedrives || store.mirror.read(hasStoredEvents))
+    if (this.#running.lock.has('redrive') || store.mirror.read(hasStoredEvents))
       return 'delayed or redriven events are being handled';
     for (const position of cut.positions)
       if (await this.#mayBeOvertaken(position, signal)) return 'delayed events are being handled';

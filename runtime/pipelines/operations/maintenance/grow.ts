@@ -47,7 +47,7 @@ export async function growExternalTopic(
   const refuse = (why: string | null): void => {
     if (why !== null) throw refusal(why);
   };
-  running.lock.checkNotHeld();
+  running.lock.check('growth');
   if (external?.grow === undefined || external.layout === undefined)
     throw refusal('its propagator cannot add partitions');
   const [layout, grow] = [external.layout.bind(external), external.grow.bind(external)];

@@ -1,4 +1,4 @@
-/** The long operations on running pipelines: reload, redrive, erase, reprocess, and the hold for a move. `PipelineLock` says which may overlap. */
+/** The long operations on running pipelines: reload, redrive, erase, reprocess, and the hold for a move. lifecycle/overlaps.ts says which may overlap. */
 
 import type { BackfillReport } from '../../../../core/events/backfill/report.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
@@ -8,7 +8,6 @@ import type { Plan } from '../../../../core/events/plan/plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { splitTableName } from '../../../../core/kit/table-names.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
@@ -110,13 +109,11 @@ export class Maintenance {
 
   async reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
     await this.#recalling;
-    this.#checkNoConversion();
     return await (await this.#loadReprocessing()).run(pipeline, options);
   }
 
   async backfill(table: string, request: BackfillRequest): Promise<BackfillReport> {
     await this.#recalling;
-    this.#checkNoConversion(this.#running.named(splitTableName(table)[0]).name);
     return await this.backfills.run(table, request);
   }
 
@@ -134,7 +131,7 @@ export class Maintenance {
 
   /** An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
   seekAlone(seek: () => Promise<void>): Promise<void> {
-    return this.#running.lock.run('a seek', async () => {
+    return this.#running.lock.run('seek', async () => {
       // A seek discards what is not committed, and may skip the event of a job that has begun.
       await Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.intake.store.reveal(null)));
       await seek();
@@ -175,23 +172,6 @@ export class Maintenance {
     this.time.continue();
   }
 
-  /** One that has failed gives up the lock between its attempts, so that a reload can repair its pipeline. */
-  #checkNoReprocess(): void {
-    const stopped = this.#running.all().find(({ reprocess }) => reprocess !== null);
-    if (stopped !== undefined)
-      throw new Error(`pipeline ${stopped.name} is being reprocessed: wait until it runs again`);
-  }
-
-  /** Until a conversion is done, a pipeline's data is in places that only the conversion knows. */
-  #checkNoConversion(only?: string): void {
-    const names = only === undefined ? [...this.#running.byName.keys()] : [only];
-    const waiting = names.find((name) => this.#running.conversionOf(name) !== undefined);
-    if (waiting !== undefined)
-      throw new RangeError(
-        `pipeline ${waiting} is being upgraded: wait until it runs here. "threadkeeper status" says why`,
-      );
-  }
-
   #follow(seen?: StoredRounds): void {
     const { log } = this.#running.services.seams;
     this.#loadReprocessing().then(
@@ -211,8 +191,7 @@ export class Maintenance {
   async reload(options: ReloadOptions): Promise<ReloadOutcome> {
     const { lock, services, catalog } = this.#running;
     services.draining.throwIfAborted();
-    return await lock.run('a reload', async () => {
-      lock.checkNotHeld();
+    return await lock.run('reload', async () => {
       await this.#options.beforeReload?.(options.wanted);
       const { Reload } = await import('../reload/reload.ts');
       // `events forget` may have removed a pause.
@@ -255,9 +234,8 @@ export class Maintenance {
   async redrive(options: RedriveOptions, selection?: OwnSelection): Promise<RedriveReport> {
     const { name } = this.#running.named(options.pipeline);
     await this.#recalling;
-    if (options.dryRun !== true) this.#running.lock.checkNotHeld();
-    if (options.dryRun !== true) this.#checkNoConversion(name);
-    const report = await this.#running.lock.redrive(name, () => this.#redrive(options, selection));
+    const kind = options.dryRun === true ? 'dryRedrive' : 'redrive';
+    const report = await this.#running.lock.run(kind, () => this.#redrive(options, selection), { pipeline: name });
     const isSentAgain = report.matched > report.unfit && options.discards !== true && options.to == null;
     const warnings = isSentAgain ? redriveWarnings(this.#running, name) : [];
     if (report.redriven > 0) for (const text of warnings) this.#running.services.seams.log.info(text);
@@ -329,16 +307,13 @@ export class Maintenance {
     if (local === undefined) throw new RangeError('the runtime was started without pipelines');
     const { Erasure, intentOf } = await import('./erase.ts');
     const { lock, services } = this.#running;
-    return await lock.run(options.dryRun === true ? 'a dry run' : 'an erase', async () => {
+    return await lock.run(options.dryRun === true ? 'dryRun' : 'erase', async () => {
       services.closing.throwIfAborted();
       const place = this.#erasePlace(local);
       const intent = await intentOf(keys, options, place, (name) => this.#running.configOf(name));
       const erasure = new Erasure({ ...place, intent, role });
       if (options.dryRun === true) return await erasure.preview();
       await this.#recalling;
-      lock.checkNotHeld();
-      this.#checkNoReprocess();
-      this.#checkNoConversion();
       const unfinished = local.readIntent();
       if (unfinished !== null) await new Erasure({ ...place, intent: unfinished }).run().catch(explainFullDisk);
       return await erasure.run().catch(explainFullDisk);
@@ -371,10 +346,10 @@ export class Maintenance {
     log.info('finishing the erase that the last run began');
     const finish = async (): Promise<EraseResult> => {
       start();
-      this.#checkNoConversion();
+      this.#running.lock.check('erase');
       return await new Erasure({ ...this.#erasePlace(local), intent }).run();
     };
-    await this.#running.lock.run('an erase', finish).then(
+    await this.#running.lock.run('completion', finish, { name: 'an erase' }).then(
       ({ left }) => {
         for (const { kind, detail } of left) if (kind === 'file') log.warn(`not erased: ${detail}`);
       },
@@ -389,10 +364,7 @@ export class Maintenance {
   async hold(reason: string, { drainMs, signal }: HoldOptions): Promise<void> {
     const abortAfter = (ms: number): AbortSignal =>
       sharedSignal(AbortSignal.timeout(ms), this.#running.services.closing);
-    await this.#running.lock.run('a move', async () => {
-      this.#checkNoReprocess();
-      // A start that is held drains nothing, and its conversions wait for the end of the move.
-      if (drainMs > 0) this.#checkNoConversion();
+    const stop = async (): Promise<void> => {
       const all = inFlowOrder(this.#running.checked.pipelines.map(({ config }) => config)).map(({ name }) =>
         this.#running.named(name),
       );
@@ -402,19 +374,21 @@ export class Maintenance {
       );
       const late = abortAfter(drainMs);
       if (drainMs > 0) for (const one of all) await one.untilTopicIsEmpty(late);
-      this.#running.lock.heldFor = reason;
+      this.#running.lock.hold(reason);
       for (const one of all) one.pause();
       const slow = all.find((_, at) => !ended[at]);
       if (slow !== undefined)
         throw new Error(`the generator of ${slow.name} has not ended: restart, and repeat the move`);
-    });
+    };
+    // A start that is held drains nothing and refuses nothing. Its conversions wait for the end of the move.
+    await (drainMs > 0 ? this.#running.lock.run('move', stop) : this.#running.lock.chore('a move', stop));
     const finishing = this.#running.all().map((one) => {
       const late = abortAfter(this.#running.configOf(one.name).handling.stopTimeoutMs);
       const liftLimit = one.stages.sink?.sink.parts.committer.patience.limit({ late });
       return one.untilStill(late).finally(liftLimit);
     });
     await raceAbort(Promise.all(finishing), signal);
-    while (this.#running.publishing > 0 || this.#running.lock.hasRedrives)
+    while (this.#running.publishing > 0 || this.#running.lock.has('redrive'))
       await this.#running.services.seams.clock.wait(HOLD_POLL_MS, signal);
     await raceAbort(Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.hold())), signal);
   }
@@ -422,8 +396,8 @@ export class Maintenance {
   /** Resumes the pipelines that nobody has paused, and starts the generators from their checkpoints. Idempotent. */
   async endHold(): Promise<void> {
     if (this.#running.lock.heldFor === null) return;
-    await this.#running.lock.run('a move', async () => {
-      this.#running.lock.heldFor = null;
+    await this.#running.lock.chore('a move', async () => {
+      this.#running.lock.hold(null);
       for (const one of this.#running.all()) {
         one.stages.sink?.sink.endHold();
         if (!this.#running.services.pauses.has(this.#running.configOf(one.name).storedName)) one.resume();

@@ -48,7 +48,7 @@ export async function withStateMoves(
     .all()
     .flatMap(({ name, reprocess }) => (reprocess === null ? [] : running.configOf(name)))
     .some((config) => config.topic === topic && config.operators.length > 0);
-  await (readers().length === 0 && !mayHaveState ? run() : running.lock.run('a growth', run));
+  await (readers().length === 0 && !mayHaveState ? run() : running.lock.run('growth', run));
 }
 
 /** The pipelines that take part in one growth. */

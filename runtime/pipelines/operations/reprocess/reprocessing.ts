@@ -47,10 +47,9 @@ export class Reprocessing {
     const { dryRun = false } = options;
     const isRestarting = await this.#isRestarting(name);
     if (!isRestarting) this.#checkNotBegun(name);
-    return await lock.run(dryRun ? 'a dry run' : 'a reprocess', async () => {
+    return await lock.run(dryRun ? 'dryRun' : 'reprocess', async () => {
       services.draining.throwIfAborted();
       if (isRestarting) this.#checkNotBegun(name);
-      lock.checkNotHeld();
       const plan = await planReprocess(this.#running, name, options, this.#others);
       for (const one of [name, ...(plan.report.downstream ?? [])]) await this.#checkProcesses(one);
       for (const one of plan.report.downstream ?? []) this.#checkNotBegun(one);
@@ -73,7 +72,7 @@ export class Reprocessing {
     const { lock, services } = this.#running;
     const { seams, rounds, draining: signal } = services;
     const attempt = async (): Promise<void> => {
-      await lock.run('a reprocess', () => inEmptyContext(() => this.#complete()));
+      await lock.run('completion', () => inEmptyContext(() => this.#complete()), { name: 'a reprocess' });
       if (rounds.isBehind(seen)) throw new Error('the ensemble does not show it yet');
     };
     const onFailure = (error: unknown, attempts: number): void => {
