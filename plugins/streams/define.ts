@@ -6,7 +6,7 @@ import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { tableNameOf } from '../../core/kit/table-names.ts';
 import { backfillRecipe } from './backfill/recipe.ts';
 import { callsOf } from './builder.ts';
-import { describeSteps, type Graph, graphOf, typesOf } from './graph.ts';
+import { describeSteps, type Graph, graphOf, isRekeyed, typesOf } from './graph.ts';
 import { idFlowOf } from './ids.ts';
 import { inputsRecipe } from './inputs.ts';
 import { kindOf } from './kinds.ts';
@@ -96,19 +96,20 @@ function checkedGraph(name: string, build: (from: From) => unknown): Graph {
 }
 
 function flowOf({ nodes, sources, clock, discarded, isMerged }: Graph): StepFlow {
-  const written = nodes.flatMap(({ kind, name, plan }) =>
-    kind === 'to' ? { topic: plan.topic ?? null, option: name, gets: 'some' as const } : [],
-  );
   const ends = nodes.filter(({ kind }) => kind === 'to');
+  const written = ends.map((node) => {
+    return { topic: node.plan.topic ?? null, option: node.name, gets: 'some' as const, rekeys: isRekeyed(nodes, node) };
+  });
+  const rekeys = nodes.some(({ kind }) => kindOf(kind).rekeys);
   const untyped = [null, discarded].map((topic) => ({ topic, own: null }));
   const typed = ends.map((node) => ({ topic: node.plan.topic ?? null, own: typesOf(nodes, node) }));
   const retimes = !isMerged && sources.some(({ plan }) => plan.hasOwnTime);
   return {
-    outputs: [...written, { topic: discarded, option: 'discarded', gets: 'discarded' }],
+    outputs: [...written, { topic: discarded, option: 'discarded', gets: 'discarded', rekeys }],
     types: { outputs: [...typed, ...untyped], ...(clock !== null && { clock: { all: [] } }) },
     ids: idFlowOf(nodes),
     reshapes: true,
-    rekeys: nodes.some(({ kind }) => kindOf(kind).rekeys),
+    rekeys,
     ...(retimes ? { timeFrom: 'part' } : { keepsTime: true }),
     ...(clock !== null && { needsOrder: true, isHeld: true, idleMs: clock.idleMs }),
   };

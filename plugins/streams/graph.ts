@@ -56,9 +56,7 @@ export function graphOf(calls: readonly Call[]): Graph {
     sources.every(({ at, plan }) => plan.topic !== topic || onlyFillsRows(nodes, at)),
   );
   const stateful = nodes.filter(({ plan }) => plan.hasState);
-  const rekeys = stateful.some(
-    (node) => node.plan.gathers || before(nodes, node).some(({ kind }) => kindOf(kind).rekeys),
-  );
+  const rekeys = stateful.some((node) => node.plan.gathers || isRekeyed(nodes, node));
   const keeps = nodes.some(({ kind }) => kind === 'keep');
   const options = sources.map(({ plan }) => plan.options);
   const largest = (name: 'outOfOrderMs' | 'idleMs' | 'aheadMs'): number | null => {
@@ -188,6 +186,11 @@ function before(nodes: readonly Node[], node: Node, inputsOf = ({ parents }: Nod
   const found = new Set(inputsOf(node));
   for (const earlier of found) for (const input of inputsOf(earlier)) found.add(input);
   return nodes.filter((one) => found.has(one));
+}
+
+/** Whether a step's values may have other keys than the events that they come from. */
+export function isRekeyed(nodes: readonly Node[], node: Node): boolean {
+  return before(nodes, node).some(({ kind }) => kindOf(kind).rekeys);
 }
 
 /** A new row of a `lookup` emits nothing, so no later step counts it. */

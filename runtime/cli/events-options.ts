@@ -519,7 +519,8 @@ function declareErase(events: Command, run: RunCommand): void {
     .option('--file <FILE>', 'read keys from a file, or - for stdin: one per line, a table, or JSON')
     .option('--column <NAME>', 'the column of a table, or the field of JSON objects, that has the keys')
     .option('--pipeline <NAME>', 'only this pipeline and the topic that it reads; repeatable; default: all', more)
-    .option('--topic <NAME>', 'also this topic; repeatable', more)
+    .option('--topic <NAME>', 'also this topic; repeatable; default: the outputs that have the same keys', more)
+    .option('--no-topic', 'none of the outputs')
     .option('--dry-run', 'only show it', false)
     .option('-y, --yes', 'do not ask for confirmation', false)
     .action(run(async () => (await import('./events/erase.ts')).eraseKeys));

@@ -160,7 +160,7 @@ t('an erase that begins during a growth removes its keys from every partition, a
   assert.is(new Set(erased.map((key) => partitionOfKey(key, 4) >= 2)).size, 2, 'some move, and some stay');
   let erasing: Promise<unknown> | undefined;
   await growAfter(async () => {
-    erasing = runtime.erase(erased);
+    erasing = runtime.erase(erased, { topics: [] });
     await eventually(() => lines.some((line) => line.includes('an erase waits for a growth')));
   });
   await erasing;

@@ -195,7 +195,7 @@ t('events state, an erase, a reprocess and events forget reach every partition',
   await countTo(1);
   await countTo(2);
   assert.match(await command('events', 'state', 'count', 'key-7'), /^0 .*counter.*2/s);
-  await app.erase('key-7');
+  await app.erase('key-7', { topics: [] });
   await restart();
   await countTo(1, ['key-7']);
   await countTo(3, KEYS.slice(8));

@@ -14,7 +14,10 @@ export type KeysToErase = string | readonly string[] | { readonly prefix: string
 export interface EraseOptions {
   /** The pipelines to erase the keys from, each with the topic that it reads. Default: all. */
   readonly pipelines?: readonly string[] | undefined;
-  /** Other topics to erase the keys from. Default: none. */
+  /**
+   * Other topics to erase the keys from. Default: the local topics that those pipelines write under the key of their input. If one of
+   * their outputs may have other keys, the erase rejects until you set this.
+   */
   readonly topics?: readonly string[] | undefined;
   /** Only reports what it would erase. Default false. */
   readonly dryRun?: boolean | undefined;

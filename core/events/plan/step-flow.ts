@@ -14,6 +14,8 @@ export interface StepFlow {
      * A topic for discarded events is created if the configuration does not declare it.
      */
     readonly gets: 'all' | 'some' | 'filtered' | 'discarded';
+    /** @internal For a definition: these events may have other keys than its input. */
+    readonly rekeys?: boolean;
   }[];
   /** For operators: it passes on at least one event for each that it gets. Default false. */
   readonly passesAll?: boolean;

@@ -15,7 +15,8 @@ const NAMED_MAX = 20;
 
 interface EraseFlags extends AskFlags {
   readonly pipeline?: readonly string[];
-  readonly topic?: readonly string[];
+  /** False for `--no-topic`. */
+  readonly topic?: readonly string[] | false;
   readonly prefix?: readonly string[];
   readonly file?: string;
   readonly column?: string;
@@ -24,7 +25,8 @@ interface EraseFlags extends AskFlags {
 }
 
 export async function eraseKeys(given: readonly string[], flags: EraseFlags): Promise<number> {
-  const { pipeline: pipelines, topic: topics, dryRun, yes, json } = flags;
+  const { pipeline: pipelines, topic, dryRun, yes, json } = flags;
+  const topics = topic === false ? [] : topic;
   return await asking(flags.clientPort, async (client) => {
     const file = flags.file ?? (given.length === 0 && flags.prefix === undefined && !process.stdin.isTTY ? '-' : null);
     const selections = flags.prefix === undefined ? await listsOf(given, file, flags) : [prefixOf(given, flags)];

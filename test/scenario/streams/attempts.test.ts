@@ -71,7 +71,7 @@ t('a call is announced before it runs, and a timeout, an erase and a close each 
   const { kit, send } = await run((from) => from(numbers).mapAsync(service.call, options));
   await send(1, 2);
   assert.equal([begun.length, ended], [2, []]);
-  await kit.erase(['k2']);
+  await kit.erase(['k2'], { topics: [] });
   await kit.advance(500);
   await send(3);
   await kit.close();

@@ -228,7 +228,7 @@ t('a look inside sees what the running batch has cached', async () => {
 t('an erase that comes while a batch runs removes what that has cached', async () => {
   const erases: Promise<unknown>[] = [];
   let count = 0;
-  const app = await slowApp(VALUES.slice(0, 30), () => ++count === 10 && erases.push(app.erase('b')));
+  const app = await slowApp(VALUES.slice(0, 30), () => ++count === 10 && erases.push(app.erase('b', { topics: [] })));
   await app.resume('tables');
   await app.catchUp('tables');
   await Promise.all(erases);

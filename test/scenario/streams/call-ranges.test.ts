@@ -56,7 +56,7 @@ async function move(kit: TestTopology, service: Service, random: Prng, nextValue
 
 function rareMoves(kit: TestTopology, key: string): readonly (() => unknown)[] {
   return [
-    () => kit.erase([key]),
+    () => kit.erase([key], { topics: [] }),
     () => kit.cancel('p', { key }),
     () => kit.fail('p', { at: 'commit', lost: 'request' }),
   ];

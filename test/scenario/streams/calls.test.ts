@@ -310,7 +310,7 @@ t("an erase aborts its key's call, and the events behind it continue", async () 
   const service = await runHeld();
   await send(1, 2, 3);
   await answer(service, 2, 3);
-  await topology.erase(['k1', 'k3']);
+  await topology.erase(['k1', 'k3'], { topics: [] });
   assert.equal([service.aborted, service.asked, outputs()], [[1], [1, 2, 3], [20]]);
 });
 

@@ -415,8 +415,8 @@ t('an erase takes a row out of its group, and the rows of an erased group take n
     order(1, 'z', 'b', 4),
     order(1, 'w', 'b', 8),
   ]);
-  await topology.erase('x');
-  await topology.erase('b');
+  await topology.erase('x', { topics: [] });
+  await topology.erase('b', { topics: [] });
   await topology.advance(2000);
   assert.equal([await topology.stateOf(totals, 'a'), await topology.stateOf(totals, 'b')], [2, undefined]);
   await topology.publish(orders, [

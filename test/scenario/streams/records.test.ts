@@ -239,7 +239,7 @@ t(
     const all = ['by-site', 'by-visitor', 'listed'];
     const erase = async () => {
       for (const name of all) await app.catchUp(name);
-      const { left } = await app.erase(VISITOR);
+      const { left } = await app.erase(VISITOR, { topics: [] });
       return left.flatMap(({ kind, detail }) => (kind === 'pipeline' && detail.includes('other keys') ? detail : []));
     };
     await app.publish(

@@ -339,7 +339,7 @@ t("a group's own time is forgotten once the others have reached it, and an erase
   const kit = await simulate(credit);
   const entries = () => kit.status().pipelines[0]?.steps?.find(({ name }) => name === 'groupBy')?.state?.entries;
   await kit.publish(orders, [order(100_000, 'a', 'ada'), order(100_000, 'b', 'bob')]);
-  await kit.erase('bob');
+  await kit.erase('bob', { topics: [] });
   await kit.advance(DAY_MS + 2000);
   await kit.publish(orders, [order(2, 'c', 'ada'), order(3, 'd', 'bob')]);
   assert.equal(totalsIn(kit).slice(2), ['100000 ada 200', '3 bob 100']);

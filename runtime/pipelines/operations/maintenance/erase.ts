@@ -21,6 +21,7 @@ import {
   topicsToErase,
   withSplitHandlers,
 } from '../../../../core/events/erase/erase-plan.ts';
+import { outputsToErase } from '../../../../core/events/erase/erased-outputs.ts';
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
 import { isShared, keysIn } from '../../../../core/events/operators/shared-entries.ts';
 import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
@@ -107,14 +108,18 @@ const COPIES: NotErased = {
 /** @throws TypeError, RangeError for invalid keys, and for names that it does not know */
 export async function intentOf(
   keys: KeysToErase,
-  { pipelines, topics = [] }: EraseOptions,
-  { config, local, services }: Omit<ErasureOptions, 'intent'>,
+  { pipelines, topics: named }: EraseOptions,
+  place: Omit<ErasureOptions, 'intent'>,
   configOf: (pipeline: string) => PipelineConfig,
 ): Promise<EraseIntent> {
-  if (!Array.isArray(pipelines ?? []) || !Array.isArray(topics))
+  const { config, local, services } = place;
+  if (!Array.isArray(pipelines ?? []) || !Array.isArray(named ?? []))
     throw new TypeError('expected lists of names as pipelines and topics');
   const chosen = withSplitHandlers(config.pipelines, pipelines?.map(configOf) ?? config.pipelines);
   const names = await local.names();
+  const selected = checkKeys(keys);
+  const storedNames = chosen.map(({ storedName }) => storedName);
+  const topics = named ?? outputsOf(storedNames, names, place);
   for (const topic of topics) {
     if (!names.includes(topic) && services.topics.get(topic) === undefined)
       throw new RangeError(`there is no topic ${topic}`);
@@ -128,7 +133,29 @@ export async function intentOf(
         `topic ${topic} holds the state of a removed pipeline: add the pipeline again, or delete its data with "threadkeeper events forget"`,
       );
   }
-  return { ...checkKeys(keys), pipelines: chosen.map(({ storedName }) => storedName), topics, ends: null };
+  return { ...selected, pipelines: storedNames, topics, ends: null };
+}
+
+/** @param local  the names of the local topics @throws RangeError if the caller has to name the topics */
+function outputsOf(
+  storedNames: readonly string[],
+  local: readonly string[],
+  { checked, config, services }: Omit<ErasureOptions, 'intent'>,
+): readonly string[] {
+  const all = checked.map((one) => one.config);
+  const chosen = all.filter(({ storedName }) => storedNames.includes(storedName));
+  const covered = topicsToErase(chosen, []);
+  const placeOf = (topic: string) => {
+    if (covered.has(topic)) return null;
+    if (services.topics.get(topic)?.propagator.external !== undefined && isCompacted(topic, config)) return 'compacted';
+    return local.includes(topic) ? 'local' : null;
+  };
+  return outputsToErase({ all, chosen, placeOf });
+}
+
+function isCompacted(topic: string, { topics, pipelines }: Config): boolean {
+  const { propagator } = topics[topic] ?? pipelines.find((one) => one.topic === topic) ?? {};
+  return String(propertiesOf(propertiesOf(propagator?.options).settings)['cleanup.policy']).includes('compact');
 }
 
 export class Erasure {
@@ -493,10 +520,7 @@ export class Erasure {
   }
 
   #isCompacted(topic: string): boolean {
-    const { topics, pipelines } = this.#options.config;
-    const { propagator } = topics[topic] ?? pipelines.find((one) => one.topic === topic) ?? {};
-    const policy = propertiesOf(propertiesOf(propagator?.options).settings)['cleanup.policy'];
-    return this.#topics.get(topic)?.type === 'events' && String(policy).includes('compact');
+    return this.#topics.get(topic)?.type === 'events' && isCompacted(topic, this.#options.config);
   }
 
   async #wait<Result>(work: Promise<Result>): Promise<Result> {

@@ -1,6 +1,7 @@
 /** Erasing a key in a test topology, in memory and on the log. */
 
 import { defineOperator } from 'threadkeeper/plugin';
+import { definePipeline } from 'threadkeeper/streams';
 import { type TestTopology, testTopology } from 'threadkeeper/testing';
 import { ROUND_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -49,7 +50,7 @@ for (const propagator of ['memory', 'log']) {
     const pipelines = [{ name: 'sums', topic: 'items', operators, to: 'totals' }];
     const topology = await testTopology({ propagator, topics: { totals: {} }, pipelines });
     await topology.publish('items', [of('bob', 'add'), of('ada', 'add')]);
-    const { left } = await topology.erase('ada');
+    const { left } = await topology.erase('ada', { topics: [] });
     assert.match(left[0]?.detail ?? '', /operator blind of pipeline sums keeps its state/);
     // If the erased entry still counted, ada's would push bob's out.
     await topology.publish('items', [of('ada', 'add'), of('bob', 'add')]);
@@ -102,6 +103,62 @@ t('a prefix may have more keys than one round, and what could erase too much is 
   await assert.rejects(topology.erase({ prefix: '😀'.slice(0, 1) }), /whole characters/);
   assert.is((await topology.erase({ prefix: 'acme/' })).found?.count, count);
   assert.is((await topology.erase({ prefix: 'acme/' }, { dryRun: true })).found?.count, 0);
+  await topology.close();
+});
+
+/** Those of the topics that still have a record of the key. */
+async function topicsWith(topology: TestTopology, key: string, topics: readonly string[]): Promise<readonly string[]> {
+  const found = await topology.erase(key, { pipelines: [], topics, dryRun: true });
+  return found.topics.flatMap(({ topic, records }) => (records > 0 ? topic : []));
+}
+
+t('without options, it covers the outputs that have the same key', async () => {
+  const copied = definePipeline('copied', (from) => from('items').to('copies'));
+  const pipelines = [
+    { name: 'teed', topic: 'items', operators: [{ use: 'tee', options: { to: 'side' } }], to: 'main' },
+  ];
+  const topics = { copies: {}, side: {}, main: {} };
+  const topology = await testTopology({ propagator: 'log', topics, pipelines, handlers: [copied] });
+  await topology.publish('items', [of('ada', 'add'), of('bob', 'add')]);
+  await topology.erase('ada');
+  const outputs = Object.keys(topics).sort();
+  assert.equal([await topicsWith(topology, 'ada', outputs), await topicsWith(topology, 'bob', outputs)], [[], outputs]);
+  await topology.erase('bob', { topics: ['side'] });
+  assert.equal(await topicsWith(topology, 'bob', outputs), ['copies', 'main']);
+  await topology.close();
+});
+
+t('it rejects for an output that may have other keys, until you name the topics', async () => {
+  const orders = definePipeline('orders', (from) =>
+    from('items')
+      .to('copies')
+      .keyBy((order) => String(order))
+      .to('by-order'),
+  );
+  const later = definePipeline('later', (from) => from('by-order').to('invoices'));
+  const blind = defineOperator({ name: 'blind', create: () => ({ apply: (event) => [{ event, topic: null }] }) });
+  const pipelines = [{ name: 'own', topic: 'items', operators: [{ use: blind }], to: 'unknown' }];
+  const topics = { copies: {}, invoices: {}, unknown: {} };
+  const topology = await testTopology({ propagator: 'log', topics, pipelines, handlers: [orders, later] });
+  await topology.publish('items', [of('42', 'add', 7), of('bob', 'add', 42)]);
+  for (const dryRun of [true, false])
+    await assert.rejects(
+      topology.erase('42', { dryRun }),
+      /topic invoices may get other keys from pipeline later, and topic unknown .* pass \{ topics: \["copies"\] \}/,
+    );
+  await assert.rejects(topology.erase('42', { pipelines: ['orders'] }), /topic by-order may get other keys/);
+  assert.equal(await topicsWith(topology, '42', ['items', 'copies']), ['copies', 'items']);
+  await topology.erase('42', { topics: ['copies'] });
+  assert.equal(await topicsWith(topology, '42', ['items', 'copies', 'invoices']), ['invoices']);
+  await topology.close();
+});
+
+t('it rejects for an output that a pipeline writes which it leaves out', async () => {
+  const handlers = ['customers', 'orders'].map((name) => definePipeline(name, (from) => from(name).to('audit')));
+  const topology = await testTopology({ propagator: 'log', topics: { audit: {} }, handlers });
+  await topology.publish('orders', of('42', 'add'));
+  await assert.rejects(topology.erase('42', { pipelines: ['customers'] }), /also written by pipeline orders/);
+  assert.equal(await topicsWith(topology, '42', ['audit']), ['audit']);
   await topology.close();
 });
 
