@@ -159,6 +159,7 @@ function declareGroups(events: Command, run: RunCommand): void {
     .argument('<TOPIC>', 'a topic of the event log')
     .requiredOption('--to <POSITION>', PLACE_HELP, (text) => parsePlace(text, wallMs()))
     .option('--partition <P>', 'only in this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
+    .option('--keep-state', 'go back although the state of the pipeline then counts events twice')
     .addHelpText(
       ...examples(
         'threadkeeper events seek billing orders --to start',
@@ -494,6 +495,7 @@ function declareReprocess(events: Command, run: RunCommand): void {
     .argument('<PIPELINE>', 'a pipeline on log or kafka')
     .option('--from <POSITION>', `${PLACE_HELP}; default: the first event`, (text) => parsePlace(text, wallMs()))
     .option('--downstream', 'also compute the later pipelines with state again')
+    .option('--no-downstream', 'let them keep their state, although it may count the results twice')
     .option('--count-late', 'close no window until all stored events are read, so that late and imported ones count')
     .option('--dry-run', 'only show what it would delete and repeat', false)
     .option('-y, --yes', 'do not ask for confirmation', false)

@@ -40,7 +40,8 @@ function Form({ pipeline, onDone }: ReprocessProps): JSX.Element {
   const [countLate, setCountLate] = useState(false);
   const [downstream, setDownstream] = useState(false);
   const from = fromOf(start, time);
-  const params = { pipeline, from, ...(countLate && { countLate }), ...(downstream && { downstream }) };
+  // The preview names each later pipeline that keeps its state, so the box is a decision either way.
+  const params = { pipeline, from, ...(countLate && { countLate }), downstream };
   return (
     <div class="previewed">
       <div class="form">

@@ -119,7 +119,13 @@ function byPartition(events: readonly Consumed[]): readonly (readonly number[])[
 }
 
 async function seek(group: string, to: StartPosition, partition?: number): Promise<GroupSummary> {
-  return (await askAdmin(port(), 'events.seek', { topic: 'orders', group, to, partition })) as GroupSummary;
+  return (await askAdmin(port(), 'events.seek', {
+    topic: 'orders',
+    group,
+    to,
+    partition,
+    keepState: true,
+  })) as GroupSummary;
 }
 
 async function groupsHere(): Promise<readonly GroupSummary[]> {

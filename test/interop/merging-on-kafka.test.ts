@@ -118,8 +118,8 @@ t('through an upgrade from 0.1.3, a seek back, a reprocess and a new ensemble', 
   await checkExact(a);
 
   // Only the process that merges takes it.
-  const seeks = [await command(a, 'events seek usage usage.merged --to start')];
-  seeks.push(await command(b, 'events seek usage usage.merged --to start'));
+  const seeks = [await command(a, 'events seek usage usage.merged --to start --keep-state')];
+  seeks.push(await command(b, 'events seek usage usage.merged --to start --keep-state'));
   assert.is(seeks.filter(({ exitCode }) => exitCode === 0).length, 1, JSON.stringify(seeks));
   assert.match(seeks.map(({ stderr }) => stderr).join(), 'another process reads the inputs of pipeline usage');
   const repeated = total;

@@ -80,7 +80,10 @@ t('a seek back warns, the command asks first, and a guest reprocesses a handler 
     (await command('seek totals readings --to end')).stderr.trim(),
     'nothing has changed: totals was already there',
   );
-  assert.match((await command('seek totals readings --to start')).stderr, /keeps its state.*events reprocess totals/s);
+  assert.match((await command('seek totals readings --to start')).stderr, /totals was not moved.*--keep-state/s);
+  await assertTotals(guest, 3);
+  const { stderr: ofSeek } = await command('seek totals readings --to start --keep-state');
+  assert.match(ofSeek, /keeps its state.*events reprocess totals/s);
   await assertTotals(guest, 6);
 
   const declined = await command('reprocess totals', 'n\n');

@@ -28,7 +28,12 @@ for (const first of ['seek', 'erase'] as const)
     });
     const erase = () => runtime.erase('ada');
     const seek = () =>
-      askAdmin(runtime.clientPorts[0] ?? 0, 'events.seek', { topic: 'in', group: 'count', to: 'start' });
+      askAdmin(runtime.clientPorts[0] ?? 0, 'events.seek', {
+        topic: 'in',
+        group: 'count',
+        to: 'start',
+        keepState: true,
+      });
     let second: Promise<unknown> | undefined;
     // The first stands still halfway, and gives the second time to end.
     const beginSecond = async (): Promise<void> => {

@@ -221,7 +221,7 @@ t('a seek back also repeats what it has read before it began to merge', async ()
   await before.stop();
   const app = await startApp('app');
   assert.is(await totalAfter(app, 5), 5);
-  await command('app', 'events seek usage usage.merged --to start');
+  await command('app', 'events seek usage usage.merged --to start --keep-state');
   await eventually(async () => (await totalAfter(app, 0)) === 30);
 });
 

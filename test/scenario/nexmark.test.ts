@@ -127,7 +127,7 @@ async function afterReprocess(setup: Setup): Promise<ResultsOf> {
   for (const query of QUERIES) {
     // A later pipeline is emptied first, and then gets the new results of the one before it.
     for (const [at, name] of [...setup.namesOf(query).entries()].reverse())
-      await topology.reprocess(name, at === 0 ? {} : { from: 'end' });
+      await topology.reprocess(name, at === 0 ? { downstream: false } : { from: 'end' });
   }
   await topology.publish('events', SECONDS.slice(23).flat());
   await topology.advance(1000);

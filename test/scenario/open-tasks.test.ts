@@ -131,7 +131,7 @@ t('they continue on Kafka after a move', async () => {
 
 t('a seek repeats a request with the same id, and that one gets the reply', async () => {
   await openTasks('sought');
-  await command('events', 'seek', 'caller', 'in', '--to', 'start');
+  await command('events', 'seek', 'caller', 'in', '--to', 'start', '--keep-state');
   const untilState = (text: string) => eventually(async () => String(await app.stateOf('caller', 'asking')) === text);
   await untilState('cancelled 1');
   await app.publish('asked', { type: 'answer', partitionkey: 'c' });

@@ -63,6 +63,17 @@ t('it takes along the pipelines with state and those before them, whose backlogs
   );
 });
 
+t('it is refused until you say what becomes of a later pipeline with state', async () => {
+  await open([FIRST, total('scaled')]);
+  await topology.publish('readings', READINGS);
+  const before = Number(await topology.stateOf('total', 'ada'));
+  await assert.rejects(topology.reprocess('first'), /the state of total would count its results twice/);
+  assert.is(await topology.stateOf('total', 'ada'), before);
+  await topology.reprocess('first', { downstream: false });
+  await topology.catchUp('total');
+  assert.is(await topology.stateOf('total', 'ada'), 2 * before);
+});
+
 t('a later merge skips the old results, and reads its other input again', async () => {
   await open([FIRST, total('merged', merging('scaled', 'extras'))]);
   await topology.publish('readings', READINGS);

@@ -9,7 +9,7 @@ export interface ReprocessOptions {
   readonly from?: 'start' | 'end' | { readonly offset: number } | { readonly timeMs: number } | undefined;
   /**
    * Also computes the later pipelines with state again, and those on the way to them. They skip the old results. A crash cannot split
-   * this. It refuses if another pipeline writes to a topic in between. Default false.
+   * this. It refuses if another pipeline writes to a topic in between. If a later pipeline has state, you have to set it to true or false.
    */
   readonly downstream?: boolean | undefined;
   /**

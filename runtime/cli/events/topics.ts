@@ -11,6 +11,7 @@ const TOPIC_HEADS = ['topic', 'kept', 'partitions', 'events', 'owners', 'publish
 interface SeekFlags extends AskFlags {
   readonly to: StartPosition;
   readonly partition?: number;
+  readonly keepState?: boolean;
 }
 
 export async function printTopics(flags: AskFlags): Promise<number> {
@@ -67,11 +68,15 @@ export async function printOffsets(group: string, topic: string, { clientPort, j
 }
 
 /** Sets where a group continues. Its members continue there immediately. */
-export async function seekGroup(group: string, topic: string, { to, partition, ...flags }: SeekFlags): Promise<number> {
+export async function seekGroup(
+  group: string,
+  topic: string,
+  { to, partition, keepState, ...flags }: SeekFlags,
+): Promise<number> {
   const offsetsOf = ({ partitions }: GroupSummary) => partitions.map(({ offset }) => offset).join();
   return await asking(flags.clientPort, async (client) => {
     const before = flags.json ? [] : await ask(client, 'events.groups', { topic }).catch(() => []);
-    const moved = await ask(client, 'events.seek', { group, topic, to, partition });
+    const moved = await ask(client, 'events.seek', { group, topic, to, partition, keepState });
     if (!flags.json) for (const text of moved.warnings ?? []) console.error(`warning: ${text}`);
     console.log(flags.json ? JSON.stringify(moved, null, 2) : formatOffsets(moved));
     // After any other seek, the members may be back at the end already.

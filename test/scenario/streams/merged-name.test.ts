@@ -88,7 +88,8 @@ t('an export has a deletion as an entry, and after its import, older values stay
 
 t('a seek in the merged topic skips the backlog of the inputs, or repeats them', async () => {
   const { app, ask } = await openWithRoutes();
-  const seek = (to: unknown) => ask('seek', { topic: 'sums.merged', group: 'sums', to });
+  const seek = (to: unknown) => ask('seek', { topic: 'sums.merged', group: 'sums', to, keepState: true });
+  assert.match(await ask('seek', { topic: 'sums.merged', group: 'sums', to: 'start' }), /sums was not moved/);
   await app.pause('sums');
   await app.publish(numbers, at(3, 'a', 100));
   await seek('end');

@@ -103,7 +103,7 @@ export const OPERATION_STEPS: StepKinds = {
     pick: (chance) => ({ pipeline: 'ledger', to: chance.pick(['start', 'start', 'end'] as const) }),
     play: ({ pipeline, to }, recorder, via) =>
       recorder.call(via, { name: 'seek', pipeline, ...EVERY_KEY, given: { to } }, ({ ask, nameOf }) =>
-        ask('events.seek', { topic: pipeline, group: nameOf(pipeline), to }),
+        ask('events.seek', { topic: pipeline, group: nameOf(pipeline), to, keepState: true }),
       ),
   }),
 
@@ -117,7 +117,13 @@ export const OPERATION_STEPS: StepKinds = {
         // A group keeps the first name of its pipeline.
         const groups = (await ask('events.groups', { topic })) as GroupSummary[];
         for (const { partition, offset } of groups.find(({ group }) => group === topic)?.partitions ?? [])
-          await ask('events.seek', { topic, group: topic, partition, to: { offset: Math.max(0, offset - by) } });
+          await ask('events.seek', {
+            topic,
+            group: topic,
+            partition,
+            to: { offset: Math.max(0, offset - by) },
+            keepState: true,
+          });
       }),
   }),
 

@@ -74,7 +74,7 @@ function grow({ recorder, via, partitions }: Aim): Promise<unknown> {
 async function rebalance({ recorder, via }: Aim): Promise<void> {
   if (recorder.history.onKafkaSince < Infinity) return;
   await recorder.call(via, { name: 'seek', pipeline, ...EVERY_KEY, given: { to: 'start' } }, ({ ask, nameOf }) =>
-    ask('events.seek', { topic: pipeline, group: nameOf(pipeline), to: 'start' }),
+    ask('events.seek', { topic: pipeline, group: nameOf(pipeline), to: 'start', keepState: true }),
   );
 }
 

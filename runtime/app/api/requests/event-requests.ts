@@ -156,13 +156,13 @@ export const EVENT_REQUESTS = {
   'events.groups': answered('read', { topic: text() }, ({ topic }, { host }) => groupsOf(host, topic)),
   'events.seek': answered(
     'change',
-    { topic: text(), group: text(), to: place, partition },
+    { topic: text(), group: text(), to: place, partition, keepState: flag(false) },
     async (params, { host }) => {
-      const { topic, to } = params;
+      const { topic, to, keepState } = params;
       // After a rename, the pipeline's name would create a group that nothing reads.
       const pipeline = host.pipelines.config.pipelines.find((one) => one.name === params.group && one.topic === topic);
       const group = pipeline?.storedName ?? params.group;
-      const ofMerge = await seekMerge(host.pipelines, { topic, group, to });
+      const ofMerge = await seekMerge(host.pipelines, { topic, group, to, keepState });
       if (ofMerge !== null) return ofMerge;
       const log = await host.eventLog();
       if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
@@ -170,6 +170,7 @@ export const EVENT_REQUESTS = {
       await host.pipelines.maintenance.seekAlone(async () => {
         // The seek itself reports what is wrong with the topic.
         isBack = await goesBack(host, { ...params, group }).catch(() => false);
+        if (isBack && pipeline !== undefined && !keepState) host.pipelines.maintenance.checkSeekBack(pipeline.name);
         await log.seek(topic, group, to, params.partition ?? undefined);
       });
       const moved = (await groupsOf(host, topic)).find((one) => one.group === group);

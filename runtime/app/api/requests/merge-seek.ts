@@ -21,10 +21,17 @@ export async function mergeAsGroup(pipelines: Pipelines, topic: string): Promise
   return { group, topic, generation: 1, members: 1, partitions, lag, lastRebalance: null };
 }
 
+interface MergeSeek {
+  readonly topic: string;
+  readonly group: string;
+  readonly to: TopicPlace;
+  readonly keepState: boolean;
+}
+
 /** Moves the definition in all its inputs. @returns null for any other topic */
 export async function seekMerge(
   pipelines: Pipelines,
-  { topic, group, to }: { readonly topic: string; readonly group: string; readonly to: TopicPlace },
+  { topic, group, to, keepState }: MergeSeek,
 ): Promise<(GroupSummary & { warnings?: readonly string[] }) | null> {
   const merging = mergingOf(pipelines, topic);
   if (merging === undefined) return null;
@@ -37,6 +44,7 @@ export async function seekMerge(
     );
   if (typeof to === 'object' && 'offset' in to && to.offset > 0)
     throw new RangeError(`topic ${topic} stands for several partitions: seek to start, end or a time`);
+  if (to !== 'end' && !keepState) pipelines.maintenance.checkSeekBack(name);
   await pipelines.maintenance.seekAlone(() => merging.inputs.seek(to));
   const after = await mergeAsGroup(pipelines, topic);
   return after === null || to === 'end' ? after : { ...after, warnings: await pipelines.maintenance.warnOfSeek(name) };

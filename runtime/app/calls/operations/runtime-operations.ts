@@ -678,8 +678,7 @@ export abstract class Operations {
   async reprocess(pipeline: string, options: ReprocessOptions = {}): Promise<ReprocessReport> {
     checkOptionNames('reprocess', options, ['from', 'downstream', 'countLate', 'dryRun']);
     const { from, downstream, countLate, dryRun } = copyData(options, 'shared');
-    const wanted = { ...(downstream !== false && { downstream }), ...(countLate !== false && { countLate }) };
-    return await this.perform('reprocess', { pipeline, from, dryRun, ...wanted });
+    return await this.perform('reprocess', { pipeline, from, downstream, countLate, dryRun });
   }
 
   /**

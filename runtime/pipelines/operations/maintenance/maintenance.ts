@@ -34,7 +34,7 @@ import { MissingStarts } from '../notices/missing-starts.ts';
 import { QuietWatch } from '../notices/quiet-watch.ts';
 import { ReprocessProgress } from '../notices/reprocess-progress.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
-import { redriveWarnings, seekWarnings } from '../reprocess/consequences.ts';
+import { checkNoOwnState, redriveWarnings, seekWarnings } from '../reprocess/consequences.ts';
 import { NO_OTHERS, type OtherProcesses, type StopRequest, type WritePause } from '../reprocess/other-processes.ts';
 import type { Reprocessing } from '../reprocess/reprocessing.ts';
 import { TimeOperations } from '../time/time-operations.ts';
@@ -136,6 +136,11 @@ export class Maintenance {
       await Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.intake.store.reveal(null)));
       await seek();
     });
+  }
+
+  /** Call it before a pipeline's group goes back. @throws RangeError if it has state */
+  checkSeekBack(pipeline: string): void {
+    checkNoOwnState(this.#running, pipeline);
   }
 
   /** Logs and returns what stays although the pipeline's group has gone back. */

@@ -134,7 +134,26 @@ export function redriveWarnings(running: RunningPipelines, name: string): readon
     );
 }
 
-/** For a seek that goes back. */
+/** For a reprocess that does not say what to do with them. @throws RangeError if later pipelines would count its results twice */
+export function checkNoLaterState(running: RunningPipelines, name: string, downstream: Downstream): void {
+  const own = partsOf(running, name);
+  const later = readersIn(running, downstream).filter((one) => keepsState(one) && !own.includes(one));
+  const names = [...new Set(later.map(({ config }) => config.splitFrom ?? config.name))].join(' and ');
+  if (later.length > 0)
+    throw new RangeError(
+      `pipeline ${name} was not reprocessed, because the state of ${names} would count its results twice. To compute that again too, set downstream: true (--downstream). If you have emptied it, or repeats do it no harm, set downstream: false (--no-downstream)`,
+    );
+}
+
+/** For a seek that goes back. @throws RangeError if the pipeline's state would count the events twice */
+export function checkNoOwnState(running: RunningPipelines, name: string): void {
+  if (partsOf(running, name).some(keepsState))
+    throw new RangeError(
+      `pipeline ${name} was not moved, because its state would count the repeated events twice. To compute it again, run "threadkeeper events reprocess ${name}". To go back and keep the state, add --keep-state`,
+    );
+}
+
+/** For a seek that has gone back. */
 export function seekWarnings(running: RunningPipelines, name: string): readonly string[] {
   const parts = partsOf(running, name);
   // They cannot be reprocessed, and their state is what keeps a start from running twice.

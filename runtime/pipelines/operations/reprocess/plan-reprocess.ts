@@ -8,6 +8,7 @@ import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import {
+  checkNoLaterState,
   countLateWarning,
   type Downstream,
   downstreamOf,
@@ -67,6 +68,8 @@ export async function planReprocess(
   const own = merge === null ? reads[0]?.position : undefined;
   const { growths = [], warnings = [] } = own === undefined ? {} : await growthsAfter(own, running.services);
   const downstream = downstreamOf(running, first, seen);
+  if (options.downstream === undefined && options.from !== 'end' && !options.dryRun)
+    checkNoLaterState(running, pipeline, downstream);
   return {
     parts,
     from: reads.map(({ position }) => position),

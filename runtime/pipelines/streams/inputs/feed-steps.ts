@@ -99,7 +99,7 @@ async function untilPlaced(
 ): Promise<readonly InputPosition[]> {
   const lost = `it has state, but neither the ensemble nor Kafka knows how far it has read ${inDoubt.join(' and ')}, so events could count twice`;
   const seek = `threadkeeper events seek ${config.storedName} ${topic.name} --to end`;
-  const waysOut = `To compute everything again, run "threadkeeper events reprocess ${config.name}". To keep the state and skip all stored events, run "${seek}", or seek to the time at which the old app has stopped`;
+  const waysOut = `To compute everything again, run "threadkeeper events reprocess ${config.name}". To keep the state and skip all stored events, run "${seek}", or seek with --keep-state to the time at which the old app has stopped`;
   reader.inputs.heldBecause = `${lost}. ${waysOut}`;
   seams.log.warn(`the pipeline is held: ${reader.inputs.heldBecause}`);
   reader.beginLater();

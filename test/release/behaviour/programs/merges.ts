@@ -64,7 +64,7 @@ export async function playReprocesses(scene: Scene): Promise<void> {
   for (const from of [undefined, 'end', 'start'] as const) {
     await publishWithTrouble(scene, 'p', ['right'], 6);
     factor *= 10;
-    await scene.topology.reprocess('p', from && { from });
+    await scene.topology.reprocess('p', { ...(from && { from }), downstream: false });
     await scene.topology.advance(10_000);
     for (const key of OWNERS) scene.trace.note(key, 'state', await scene.topology.stateOf('p', key));
   }
