@@ -14,6 +14,7 @@ import {
   keyAt,
   list,
   number,
+  optional,
   partitionCheck,
   partOf,
   text,
@@ -35,8 +36,8 @@ const shape = {
   by: list(text()),
   /** How long an event is remembered, in event time. */
   withinMs: number({ min: 1, otherwise: 3_600_000 }),
-  /** Maximum events to remember per partition. The oldest are forgotten first. */
-  keysMax: number({ min: 1, whole: true, otherwise: 100_000 }),
+  /** Maximum events to remember per partition. Beyond that, duplicates of the oldest pass. By default, there is no limit. */
+  keysMax: optional(number({ min: 1, whole: true })),
 };
 
 const changeEffects: ChangeEffects<ValuesOf<typeof shape>> = {
@@ -52,7 +53,7 @@ export default defineOperator({
   create(options, { log }) {
     const { by } = options;
     const definition = new StateDefinition({ options, effects: changeEffects, log });
-    const duplicates = new Duplicates(options, log);
+    const duplicates = new Duplicates({ ...options, keysMax: options.keysMax ?? Infinity }, log);
     const parts = by.length === 0 ? ['source', 'id'] : by;
     const checkPartition = partitionCheck(log, parts.join(' and '), 'duplicates pass');
     const warnAbsent = warnOnce(log);

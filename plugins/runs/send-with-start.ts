@@ -1,6 +1,7 @@
 /** The handle's side of `send` with `start` (E343). An asynchronous schema delays the publish, and the key's later events must not overtake it. */
 
 import { copyGiven } from '../../core/events/envelope/data-copy.ts';
+import { refuseLosses } from '../../core/events/envelope/json-change.ts';
 import type { EventInit, TopicRef } from '../../core/hooks/index.ts';
 import { andThen, type Maybe, writeEvent } from '../../core/hooks/topic-definition.ts';
 import { check, checkStartOptions, checkStartSize, jsonOf, refusePromise, type SendOptions } from './arguments.ts';
@@ -27,6 +28,8 @@ export function withCarriedStart(given: EventInit, start: Start, to: Destination
   const { delayMs, priority } = start;
   const event = { ...copyGiven(given), ...(priority !== undefined && { priority }) };
   return andThen(writeEvent(to.startTopic, copyGiven({ type: startOn, data: start.data })), ({ data }) => {
+    // It travels in an attribute, where the topic does not look.
+    refuseLosses([{ data }]);
     const attributes = carryingAttributes(startOn, { data, delayMs });
     checkStartSize(jsonOf([event.data, attributes.workflowinput]));
     return { ...event, ...attributes };

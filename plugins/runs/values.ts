@@ -70,13 +70,13 @@ export function sizeOf(json: unknown): number {
  * The value as a replay will find it.
  * @throws UsageError if it is too large, or JSON would lose a part of it
  */
-export function asStored(whole: unknown, what: string, warn?: (text: string) => void): unknown {
+export function asStored(whole: unknown, what: string): unknown {
   function visit(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
     // `toJSON` has run by now, and has turned an invalid Date into null.
     const original = this[name];
-    const lost = value === null && original instanceof Date ? 'an invalid Date' : lostIn(value);
+    const isInvalidDate = value === null && original instanceof Date;
+    const lost = isInvalidDate ? 'an invalid Date' : lostIn(Buffer.isBuffer(original) ? original : value);
     if (lost !== null) throw new TypeError(`${name === '' ? 'it' : JSON.stringify(name)} is ${lost}`);
-    if (Buffer.isBuffer(original)) warn?.("a Buffer, which JSON turns into { type, data }: use toString('base64')");
     return value;
   }
   let text: string | undefined;
@@ -95,19 +95,20 @@ export function asStored(whole: unknown, what: string, warn?: (text: string) => 
 }
 
 /** Like `asStored`, for what a task returns. The runtime copies that, so plain data needs no copy here. */
-export function asTaskResult(whole: unknown, what: string, warn?: (text: string) => void): unknown {
+export function asTaskResult(whole: unknown, what: string): unknown {
   try {
     if (plainSizeOf(whole) <= VALUE_BYTES_MAX) return whole;
   } catch {
     // A getter has thrown, which `asStored` reports.
   }
-  return asStored(whole, what, warn);
+  return asStored(whole, what);
 }
 
 function lostIn(value: unknown): string | null {
   if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);
   if (['function', 'symbol', 'bigint'].includes(typeof value)) return `a ${typeof value}`;
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return null;
+  if (ArrayBuffer.isView(value)) return "bytes, which toString('base64') can store";
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
   return type === 'Object' ? null : `of type ${type}`;
 }

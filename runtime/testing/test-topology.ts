@@ -48,7 +48,6 @@ import { withDefinitions } from '../app/config/definitions.ts';
 import { withoutSettings } from '../app/config/environment.ts';
 import { loadConfig } from '../app/config/load.ts';
 import { findingsOf } from '../app/services/health/findings.ts';
-import { jsonWarnings, storesJson } from '../app/services/taps/json-warnings.ts';
 import { definitionsAmong, readHandler, withHandlers } from '../app/start/define-app/app-config.ts';
 import type { Seams } from '../events/shared/seams.ts';
 import { parentsOf } from '../events/shared/znodes.ts';
@@ -169,10 +168,6 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   const seams: Required<Seams> = { clock, random, log: record.log, startTimer: calls.startTimer };
   let pipelines: Pipelines | null = null;
   eventLog.definitionsOf = (topic) => pipelines && definitionsMerging(topic, pipelines.declared);
-  const warnOfJson = jsonWarnings(
-    (_, text) => record.log.warn(text),
-    (topic) => storesJson(pipelines, topic),
-  );
   const apps = new TopologyApps({ znodes, znodeHost, seams });
   const parts = { clock, startMs, znodes, znodeHost, seams, record, faults, calls, reports, frameMs, eventLog, stop };
   let topology: TestTopology | undefined;
@@ -189,7 +184,6 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       localTopics: eventLog.localTopics(),
       seams,
       onPublished: (topic, events) => {
-        warnOfJson(topic, events);
         record.take(topic, events, clock.elapsedMs() - startMs);
       },
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),

@@ -315,10 +315,8 @@ t(
     const remote = appOn('web', { handlers, remote: { url: `http://127.0.0.1:${port}`, password: 'secret' } });
     const roles = Object.entries({ worker, guest, remote });
     for (const [role, app] of roles) {
-      await runsOf(app, loan).send('ada', 'noted', {
-        [role]: { worker: new Map(), guest: new Set(), remote: /a/ }[role],
-      });
-      assert.match(logged, `topic loan loses data of its noted events: data.${role}`);
+      const data = { [role]: { worker: new Map(), guest: new Set(), remote: /a/ }[role] };
+      await assert.rejects(runsOf(app, loan).send('ada', 'noted', data), new RegExp(`data.${role}: JSON cannot hold`));
     }
 
     fails = isMoment;

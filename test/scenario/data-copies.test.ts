@@ -133,27 +133,18 @@ t('an app copies the data of each call in each role, before its start and after 
   await assertCopies('client', opened(await connectRuntime(remote.url, remote)), APP_CALLS);
 });
 
-t('bytes in a request, a reply and a state are reported once each, also from another process', async () => {
+t('bytes in a request, a reply and a state are refused, also from another process', async () => {
   const photo = Buffer.from('ada');
-  const handle = () => ({ state: { photo }, reply: { photo } });
+  const handle = ({ data }: { readonly data?: unknown }) => ({ [String(data)]: { photo } });
   const photos = defineHandler({ name: 'photos', state: true, create: () => ({ handle }) });
   const ensemble = await newEnsemble();
   const remote = { url: `http://127.0.0.1:${ensemble.ui.port}`, password: ensemble.ui.password };
-  const losses: string[] = [];
-  for (const [role, options] of Object.entries({ owner: { config: { ensemble } }, remote: { remote } })) {
-    const log = (...line: unknown[]) => {
-      const [, place] = /loses data of its (.*photo): JSON cannot hold/.exec(JSON.stringify(line)) ?? [];
-      if (place !== undefined) losses.push(`${role}: ${place}`);
-    };
-    const app = opened(defineApp({ handlers: [photos], env: {}, signals: false, log, ...options }));
-    for (const key of NAMES) await app.request('photos', mail(key, { photo }));
+  for (const options of [{ config: { ensemble } }, { remote }]) {
+    const app = opened(defineApp({ handlers: [photos], env: {}, signals: false, log() {}, ...options }));
+    await assert.rejects(app.request('photos', mail('ada', { photo })), /data.photo: JSON cannot hold/);
+    for (const data of ['state', 'reply'])
+      await assert.rejects(app.request('photos', { type: 'mail', partitionkey: 'ada', data }), /photo is bytes/);
   }
-  assert.equal(losses.sort(), [
-    'owner: mail events: data.photo',
-    'owner: replies: photo',
-    'owner: state and timers: photo',
-    'remote: mail events: data.photo',
-  ]);
 });
 
 t('the runtime of start copies the data of each call, and so do its parts', async () => {

@@ -161,10 +161,9 @@ t('large data is shown before its start is handled, and is recognized when the s
   await app.catchUp('save');
   assert.not.match(lines.join(), 'with other data');
   await jobs.start(pageOf(2), { key: 'k', id: 'once' });
-  await jobs.start({ rows: ROWS, tags: new Set() });
+  await assert.rejects(jobs.start({ rows: ROWS, tags: new Set() }), /data.tags: JSON cannot hold this Set/);
   await app.catchUp('save');
   assert.match(lines.join(), 'with other data');
-  assert.match(lines.join(), 'data.tags: JSON cannot hold this Set');
   assert.match(
     await jobs.start({ rows: ROWS, user: Promise.resolve() }).then(String, String),
     'a promise as data.user',

@@ -121,7 +121,7 @@ t('emitted events that keep failing become dead letters, which can be redriven a
 });
 
 for (const [guarantee, Refusal, attempts] of [
-  ['at-least-once', Error, 15],
+  ['at-least-once', Error, 17],
   ['at-least-once', NonRetryableError, 1],
   ['at-most-once', Error, 1],
 ] as const)

@@ -81,16 +81,14 @@ typed('a typed topic refuses a whole list for one value that JSON would lose', a
   assert.is(runtime.pipelines.status().topics.find(({ name }) => name === 'payments')?.published, 1);
 });
 
-typed('a durable topic without a definition warns once of such a value, and one in memory does not', async () => {
+typed('a durable topic without a definition refuses such a value, and one in memory does not', async () => {
   await run([
     { name: 'kept', topic: 'kept', propagator },
     { name: 'fleeting', topic: 'fleeting', propagator: 'memory' },
   ]);
-  for (const topic of ['kept', 'kept', 'fleeting'])
-    await runtime.publish(topic, { type: 'cart', data: { items: new Map() } });
-  const losses = warnings.filter((text) => text.includes('loses data'));
-  assert.is(losses.length, 1);
-  assert.match(losses.join(), 'topic kept loses data of its cart events: data.items: JSON cannot hold this Map');
+  const cart = { type: 'cart', data: { items: new Map() } };
+  await assert.rejects(runtime.publish('kept', cart), /data.items: JSON cannot hold this Map/);
+  await runtime.publish('fleeting', cart);
 });
 
 typed.run();

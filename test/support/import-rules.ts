@@ -128,6 +128,7 @@ const RUNS = [
   'core/events/entries/run-kind.ts',
   'core/events/entries/run-listing.ts',
   'core/events/envelope/data-copy.ts',
+  'core/events/envelope/json-change.ts',
   'core/events/envelope/text-data.ts',
   'plugins/runs/',
 ];

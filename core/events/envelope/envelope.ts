@@ -99,11 +99,17 @@ const ATTRIBUTE_NAME = /^[a-z0-9]+$/;
 const RFC_3339 = /^\d{4}-\d{2}-\d{2}[Tt]\d{2}:\d{2}:\d{2}(\.\d+)?([Zz]|[+-]\d{2}:\d{2})$/;
 /** Matches nearly all times, and only valid ones. `Date.parse`, which checks month lengths, takes twice as long. */
 const USUAL_TIME = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d+)?Z$/;
-export const DELAY_HINT = 'to delay an event, set notbefore: new Date(Date.now() + ms).toISOString()';
-const INT32_MAX = 2 ** 31 - 1;
+const DELAY_HINT = 'to delay an event, set notbefore: new Date(Date.now() + ms).toISOString()';
+/** RFC 4648, with a length that is a multiple of four. */
+const BASE_64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** Validates a value as a CloudEvent 1.0 in JSON format. @throws EventFormatError if it is invalid */
 export function parseEvent(value: unknown): CloudEvent {
+  return checkedAsNew(parseStoredEvent(value));
+}
+
+/** Like `parseEvent`, but it takes a day that its month lacks, and does not read `data_base64`. What a topic has stays readable. */
+export function parseStoredEvent(value: unknown): CloudEvent {
   if (!isRecord(value)) throw new EventFormatError([`expected an object, found ${describe(value)}`]);
   return checked(value, value);
 }
@@ -125,8 +131,38 @@ export function completeEvent(value: unknown, { id, source, time }: EventDefault
   if (RECORD in value && value.id !== undefined) return checked({ specversion: '1.0', source, ...value }, value);
   // A copy alone is several times faster, and an operator's output is completed twice.
   const copy = value.specversion === undefined ? null : { ...value };
-  if (copy !== null && beginsAsCompleted(copy)) return checked(copy, value);
-  return checked({ specversion: '1.0', id, source, time, ...(copy ?? value) }, value);
+  if (copy !== null && beginsAsCompleted(copy)) return checkedAsNew(checked(copy, value));
+  // Job queues have such an option. In a whole CloudEvent, it is another program's attribute.
+  if (copy === null && value.delay !== undefined && value.notbefore === undefined)
+    throw new EventFormatError([`delay: ${DELAY_HINT}. If it means something else, rename it`]);
+  return checkedAsNew(checked({ specversion: '1.0', id, source, time, ...(copy ?? value) }, value));
+}
+
+function checkedAsNew(event: CloudEvent): CloudEvent {
+  const { time, notbefore, expiresat, data_base64: base64 } = event;
+  const isBase64 = base64 === undefined || (base64.length % 4 === 0 && BASE_64.test(base64));
+  if (isBase64 && isRealDay(time) && isRealDay(notbefore) && isRealDay(expiresat)) return event;
+  const faults = TIME_ATTRIBUTES.filter((name) => !isRealDay(event[name])).map(
+    (name) => `${name}: expected a day that its month has, found ${describe(event[name])}`,
+  );
+  if (!isBase64)
+    faults.push(`data_base64: expected bytes as toString('base64') writes them, found ${describe(base64)}`);
+  throw new EventFormatError(faults);
+}
+
+/** `Date.parse` takes February 30 for a day in March. @param time  in RFC 3339 format */
+function isRealDay(time: string | undefined): boolean {
+  if (time === undefined) return true;
+  const day = twoDigitsAt(time, 8);
+  if (day <= 28) return true;
+  const month = twoDigitsAt(time, 5);
+  if (month !== 2) return day <= 30 || ![4, 6, 9, 11].includes(month);
+  const year = Number(time.slice(0, 4));
+  return day === 29 && year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
+}
+
+function twoDigitsAt(text: string, at: number): number {
+  return 10 * (text.charCodeAt(at) - 0x30) + text.charCodeAt(at + 1) - 0x30;
 }
 
 function beginsAsCompleted(event: object): boolean {
@@ -251,7 +287,7 @@ function isTime(value: unknown): boolean {
 
 function isExtensionValue(value: unknown): boolean {
   if (typeof value === 'string' || typeof value === 'boolean') return true;
-  return typeof value === 'number' && Number.isInteger(value) && Math.abs(value) <= INT32_MAX;
+  return typeof value === 'number' && (value | 0) === value;
 }
 
 function describe(value: unknown): string {

@@ -1,5 +1,9 @@
 /** Finds the values that do not survive JSON, which is how durable topics store `data`: a Map, for instance, becomes `{}`. */
 
+import { RECORD } from './carried-record.ts';
+import { EventFormatError } from './envelope.ts';
+import { dataTextOf } from './text-data.ts';
+
 export interface JsonChange {
   /** Names the location and the value. */
   readonly text: string;
@@ -18,44 +22,49 @@ const TOO_DEEP = { text: `: it is nested too deeply, with more than ${DEPTH_MAX}
  * @param root  the value's name in the message
  */
 export function jsonChangeIn(value: unknown, root: string): JsonChange | null {
-  const change = value === undefined ? null : firstChangeIn(value);
+  const change = value === undefined || isSimple(value, 0) ? null : firstChangeIn(value);
   return change === null ? null : { ...change, text: root + change.text };
 }
 
-/** The first loss of each kind, such as of a Map and of a Set. */
-export function jsonLossesIn(value: unknown, root: string): readonly (readonly [kind: string, text: string])[] {
-  if (value === undefined || isSimple(value, 0)) return NO_LOSSES;
-  const losses: (readonly [string, string])[] = [];
-  const kinds: string[] = [];
-  // Each search in a cycle would go round it again.
-  while (!kinds.includes(CYCLE)) {
-    const change = firstChangeIn(value, kinds);
-    // JSON keeps deep data. A topic that does not take it refuses the event.
-    if (change?.kind === undefined || change.kind === TOO_DEEP.kind) break;
-    kinds.push(change.kind);
-    losses.push([change.kind, root + change.text]);
-  }
-  return losses;
+/** Names the first value that JSON would lose, or returns null. JSON keeps deep data: a topic that does not take it refuses the event. */
+export function jsonLossIn(value: unknown, root: string): string | null {
+  const change = jsonChangeIn(value, root);
+  return change?.isLoss === true && change.kind !== TOO_DEEP.kind ? change.text : null;
 }
 
-const NO_LOSSES = [] as const;
+/** Like `jsonLossIn`, for an event's data. It takes an invalid event too. */
+export function lossInEvent(event: { readonly data?: unknown } | null | undefined): string | null {
+  // Data becomes text only if it loses nothing.
+  if (event == null || dataTextOf(event) !== undefined) return null;
+  const loss = jsonLossIn(event.data, 'data');
+  // Another program's record may have a number such as 1e999. It is passed on with its own bytes.
+  return loss?.endsWith('Infinity') && RECORD in event ? null : loss;
+}
+
+/** @throws EventFormatError that names the first value which JSON would lose */
+export function refuseLosses(events: readonly { readonly data?: unknown }[]): void {
+  for (const event of events) {
+    const loss = lossInEvent(event);
+    if (loss !== null) throw new EventFormatError([loss]);
+  }
+}
 
 /** Most data is plain objects of strings and numbers. This check of them allocates nothing, and runs for every publish. */
 function isSimple(value: unknown, depth: number): boolean {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value)) return true;
-  if (typeof value !== 'object' || depth === DEPTH_MAX || Object.getPrototypeOf(value) !== Object.prototype)
-    return false;
-  for (const name in value) if (!isSimple(Reflect.get(value, name), depth + 1)) return false;
+  if (typeof value !== 'object' || depth === DEPTH_MAX) return false;
+  if (Array.isArray(value)) return areSimple(value, depth + 1);
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const name in value) if (!isSimple(value[name as keyof object], depth + 1)) return false;
   return true;
 }
 
-/** @param skipped  the kinds of losses that don't count */
-function changeIn(value: unknown, depth: number, skipped?: readonly string[]): JsonChange | null {
-  const change = anyChangeIn(value, depth, skipped);
-  return change?.kind !== undefined && skipped?.includes(change.kind) ? null : change;
+function areSimple(list: readonly unknown[], depth: number): boolean {
+  for (let at = 0; at < list.length; at += 1) if (!isSimple(list[at], depth)) return false;
+  return true;
 }
 
-function anyChangeIn(value: unknown, depth: number, skipped?: readonly string[]): JsonChange | null {
+function changeIn(value: unknown, depth: number): JsonChange | null {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return null;
   if (typeof value === 'number') return Number.isFinite(value) ? null : loss(String(value));
   if (typeof value !== 'object') return loss(value === undefined ? 'undefined' : `a ${typeof value}`);
@@ -66,7 +75,7 @@ function anyChangeIn(value: unknown, depth: number, skipped?: readonly string[])
   let first: JsonChange | null = null;
   for (const key of isList ? value.keys() : Object.keys(value)) {
     const inner: unknown = Reflect.get(value, key);
-    const change = inner === undefined && !isList ? null : changeIn(inner, depth + 1, skipped);
+    const change = inner === undefined && !isList ? null : changeIn(inner, depth + 1);
     if (change === null) continue;
     const placed = depth > 8 ? change : { ...change, text: `.${key}${change.text}` };
     if (change.isLoss) return placed;
@@ -76,8 +85,8 @@ function anyChangeIn(value: unknown, depth: number, skipped?: readonly string[])
 }
 
 /** A cycle has no end, so it reaches the limit too. Only then do we ask which of the two it is. */
-function firstChangeIn(whole: unknown, skipped?: readonly string[]): JsonChange | null {
-  const change = changeIn(whole, 0, skipped);
+function firstChangeIn(whole: unknown): JsonChange | null {
+  const change = changeIn(whole, 0);
   if (change?.kind !== TOO_DEEP.kind || !hasCycle(whole)) return change;
   const cycle = loss(CYCLE);
   return { ...cycle, text: change.text.replace(TOO_DEEP.text, cycle.text) };
@@ -100,7 +109,9 @@ function changeOfObject(value: object): JsonChange | null {
   if (kind === 'Date' && Number.isNaN(Number(value))) return loss('an invalid Date');
   if (hasJson && !ArrayBuffer.isView(value))
     return { text: `: this ${kind} is stored in its JSON form, and the schema gets that`, isLoss: false };
-  return kind === 'Object' ? null : loss(`this ${kind}`);
+  if (kind !== 'Object') return loss(`this ${kind}`);
+  // A database's query often is a promise only by its `then`.
+  return 'then' in value && typeof value.then === 'function' ? loss('a promise') : null;
 }
 
 function loss(what: string): JsonChange {

@@ -13,7 +13,7 @@ import { stringifyData } from '../../kit/deep-data.ts';
 import { parseJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { encodingFrom, textOrNull, utf8In } from '../../kit/saved-text.ts';
-import { type CloudEvent, parseEvent, withoutNulls } from './envelope.ts';
+import { type CloudEvent, parseStoredEvent, withoutNulls } from './envelope.ts';
 import { ENTRY_HEADER, isShortEntry, shortEntry } from './short-entry.ts';
 import { dataTextOf, withoutText } from './text-data.ts';
 
@@ -44,6 +44,7 @@ export type UsualKind = DataKind | 'utf-16';
 /** The prefix of attribute headers. */
 export const ATTRIBUTE_PREFIX = 'ce_';
 export const CONTENT_TYPE = 'content-type';
+export const JSON_TYPE = 'application/json';
 /** Content types whose value is the whole event. */
 export const STRUCTURED = /^application\/cloudevents(?:\+json)?\s*(?:;|$)/i;
 /** Space-separated `name=type` pairs, for attributes that are not strings, and for the data. */
@@ -60,11 +61,28 @@ export function writeKafkaRecord(event: CloudEvent): KafkaRecord {
   if (json !== undefined) return { ...writeKafkaRecord(withoutText(event)), value: Buffer.from(json) };
   const value = recordValue(event, kindOf(event, usualKindOf(event.datacontenttype)));
   const texts = headerTextsOf(event, value === null ? null : dataTypeOf(event));
+  const implied = impliesJson(event) ? [[CONTENT_TYPE, JSON_TYPE] as const] : [];
   return {
     key: event.partitionkey === undefined ? null : Buffer.from(event.partitionkey),
     value: typeof value === 'string' ? Buffer.from(value) : value,
-    headers: new Map(texts.map(([name, text]) => [name, Buffer.from(text)])),
+    headers: new Map([...implied, ...texts].map(([name, text]) => [name, Buffer.from(text)])),
   };
+}
+
+/**
+ * Whether the record begins with `content-type: application/json`, although its event names no type. Without that header, the SDKs of
+ * CloudEvents give their readers a string. The event's own type follows its attributes, so we can tell the two apart.
+ */
+export function impliesJson(event: CloudEvent): boolean {
+  if (event.datacontenttype !== undefined || event.data === undefined || isShortEntry(event)) return false;
+  const [first, second] = Object.keys(event);
+  return first === 'specversion' && second === 'id';
+}
+
+/** Whether these headers begin with the type of `impliesJson`. */
+export function hasImpliedType([first, second, third]: Iterable<readonly [string, Buffer | null]>): boolean {
+  const isBeforeAttributes = second?.[0] === `${ATTRIBUTE_PREFIX}specversion` && third?.[0] === `${ATTRIBUTE_PREFIX}id`;
+  return isBeforeAttributes && first?.[0] === CONTENT_TYPE && first[1]?.toString() === JSON_TYPE;
 }
 
 /** The headers of the event, in order. @param dataType  see `dataTypeOf` */
@@ -108,7 +126,7 @@ export function dataTypeOf(event: CloudEvent, usual = usualKindOf(event.datacont
 export function readKafkaRecord(record: KafkaRecord, place: KafkaPlace): CloudEvent {
   const entry = readShortEntry(record);
   if (entry !== null) return entry;
-  const contentType = record.headers.get(CONTENT_TYPE)?.toString();
+  const contentType = hasImpliedType(record.headers) ? undefined : record.headers.get(CONTENT_TYPE)?.toString();
   const isWhole = contentType !== undefined && STRUCTURED.test(contentType);
   const event: Record<string, unknown> = isWhole
     ? (readStructured(record)?.event ?? readBinary(record, place, undefined))
@@ -150,7 +168,7 @@ export function recordValue({ data, data_base64: base64 }: CloudEvent, kind: Dat
 function readStructured({ value, headers }: KafkaRecord): { readonly event: CloudEvent; readonly text: string } | null {
   try {
     const text = value === null ? '' : (textOfKind(value, 'json', headers.get(CONTENT_TYPE)?.toString()) ?? '');
-    return { event: parseEvent(withoutNulls(propertiesOf(parseJson(text)))), text };
+    return { event: parseStoredEvent(withoutNulls(propertiesOf(parseJson(text)))), text };
   } catch {
     return null;
   }
@@ -169,7 +187,7 @@ function readBinary(record: KafkaRecord, place: KafkaPlace, contentType: string 
   const data = record.value !== null ? dataOf(record.value, kind, contentType) : kind === NULL_DATA && { data: null };
   try {
     // Plain records are common, and an attempt that fails costs many times what reading them does.
-    if (attributes.specversion !== undefined) return parseEvent(Object.assign({}, attributes, data));
+    if (attributes.specversion !== undefined) return parseStoredEvent(Object.assign({}, attributes, data));
   } catch {
     // The valid attributes stay.
   }
@@ -185,7 +203,7 @@ export function eventAt({ topic, partition, offset, time }: KafkaPlace): CloudEv
 
 function isSound(name: string, value: unknown): boolean {
   try {
-    parseEvent({ specversion: '1.0', id: '1', source: '/', type: 't', [name]: value });
+    parseStoredEvent({ specversion: '1.0', id: '1', source: '/', type: 't', [name]: value });
     return true;
   } catch {
     return false;

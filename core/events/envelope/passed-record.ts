@@ -27,7 +27,10 @@ import {
   CONTENT_TYPE,
   dataOf,
   dataTypeOf,
+  hasImpliedType,
   headerTextsOf,
+  impliesJson,
+  JSON_TYPE,
   type KafkaRecord,
   keyText,
   kindOf,
@@ -123,8 +126,9 @@ function byName({ key, value, headers }: RawRecord): KafkaRecord {
   return { key, value, headers: named };
 }
 
-/** Whether completing the event and writing it gives this record. A short entry is complete as it is. */
-function isWrittenAs(event: CloudEvent, { key, value, headers }: RawRecord): boolean {
+/** Whether completing the event and writing it gives this record, or only adds its implied type. A short entry is complete as it is. */
+function isWrittenAs(event: CloudEvent, { key, value, headers: all }: RawRecord): boolean {
+  const headers = impliesJson(event) && hasImpliedType(all) ? all.slice(1) : all;
   const isComplete = LEADING_ATTRIBUTES.every((name, at) => headers[at]?.[0] === ATTRIBUTE_PREFIX + name);
   if (!isComplete && !isShortEntry(event)) return false;
   const texts = headerTextsOf(event, dataTypeOf(event));
@@ -216,15 +220,36 @@ function changedBinary(event: CloudEvent, record: RawRecord, changed: ReadonlySe
   const added = [...texts].filter(([name, text]) => text !== before.get(name)?.toString());
   for (const [name] of added) dropped.add(name);
   const value = keepsValue ? record.value : recordValue(event, kindOf(event, usualKindOf(event.datacontenttype)));
+  const headers = [
+    ...record.headers.filter(([name]) => !dropped.has(name)),
+    ...added.map(([name, text]) => [name, Buffer.from(text)] as const),
+  ];
   return {
     key: changed.has('partitionkey') ? bytesOf(event.partitionkey ?? null) : record.key,
     value: bytesOf(value),
-    headers: [
-      ...record.headers.filter(([name]) => !dropped.has(name)),
-      ...added.map(([name, text]) => [name, Buffer.from(text)] as const),
-    ],
+    headers: withTypeInPlace(headers, event, keepsValue ? hasImpliedType(before) : event.data !== undefined),
     timeMs: null,
   };
+}
+
+/** The place of the content type says whether the event names it: see `impliesJson`. @param isJson  whether an implied type fits */
+function withTypeInPlace(
+  headers: readonly RecordHeader[],
+  event: CloudEvent,
+  isJson: boolean,
+): readonly RecordHeader[] {
+  if (event.datacontenttype !== undefined) {
+    if (!hasImpliedType(byName({ key: null, value: null, headers }).headers)) return headers;
+    return headers.toSorted(([a], [b]) => Number(a === CONTENT_TYPE) - Number(b === CONTENT_TYPE));
+  }
+  if (!isJson) return headers;
+  const leading: readonly (readonly [string, string])[] = [
+    [CONTENT_TYPE, JSON_TYPE],
+    [`${ATTRIBUTE_PREFIX}specversion`, event.specversion],
+    [`${ATTRIBUTE_PREFIX}id`, event.id],
+  ];
+  const others = headers.filter(([name]) => !leading.some(([one]) => one === name));
+  return [...leading.map(([name, text]) => [name, Buffer.from(text)] as const), ...others];
 }
 
 /** In structured mode: the value is the whole event, and the members of its JSON that stay keep their spelling. */

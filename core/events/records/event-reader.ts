@@ -8,8 +8,24 @@ import { JSON_LEVELS_MAX, parseJson } from '../../kit/json-text.ts';
 import { CorruptBatchError } from '../batch-bytes/batch-header.ts';
 import { VarintReader } from '../batch-bytes/varint-reader.ts';
 import { carry, packContent, type RawRecord } from '../envelope/carried-record.ts';
-import { type CloudEvent, EventFormatError, isRecord, LEADING_ATTRIBUTES, parseEvent } from '../envelope/envelope.ts';
-import { dataOf, dataTypeOf, eventAt, keyText, NULL_DATA, typed, typesIn, typesOf } from '../envelope/kafka-binding.ts';
+import {
+  type CloudEvent,
+  EventFormatError,
+  isRecord,
+  LEADING_ATTRIBUTES,
+  parseStoredEvent,
+} from '../envelope/envelope.ts';
+import {
+  dataOf,
+  dataTypeOf,
+  eventAt,
+  JSON_TYPE,
+  keyText,
+  NULL_DATA,
+  typed,
+  typesIn,
+  typesOf,
+} from '../envelope/kafka-binding.ts';
 import { eventOfRecord, withTextOfStart } from '../envelope/passed-record.ts';
 import { isShortEntry, shortEntry } from '../envelope/short-entry.ts';
 import { TEXT_CHARS_MIN } from '../envelope/text-data.ts';
@@ -84,6 +100,8 @@ interface SpecialHeaders {
   tracestate: string | undefined;
   /** The id of a short entry. */
   entry: string | undefined;
+  /** It begins with the content type of JSON: see `impliesJson`. */
+  isImplied: boolean;
   /** Whether the attribute `partitionkey` is the record's key. */
   hasKey: boolean;
   /** Whether writing the event gives the same record, as far as it was read. */
@@ -106,11 +124,12 @@ function hasSmallObject({ body, valueEnd, valueSize }: RecordView): boolean {
 }
 
 /** For an event that is written as the same record again. */
-function notePattern(record: RecordView, event: CloudEvent, { types, traceparent, tracestate }: SpecialHeaders): void {
+function notePattern(record: RecordView, event: CloudEvent, headers: SpecialHeaders): void {
+  const { types, traceparent, tracestate, isImplied } = headers;
   const { bytes, known, header } = record.body;
   if (header.recordCount === 1 || (known.pattern !== null && known.misses % MISSES_PER_PATTERN !== 0)) return;
   if ((types ?? traceparent ?? tracestate) === undefined && hasSmallObject(record) && isRecord(event.data))
-    known.pattern = new HeaderPattern(bytes, known, record, event);
+    known.pattern = new HeaderPattern(bytes, known, record, { event, isImplied });
 }
 
 /**
@@ -125,11 +144,15 @@ function usualEvent(record: RecordView, place: RecordOrigin): CloudEvent | null 
     traceparent: undefined,
     tracestate: undefined,
     entry: undefined,
+    isImplied: false,
     hasKey: false,
     isExact: true,
   };
   const count = readHeaders(record, attributes, remarks);
   if (count < 0) return null;
+  // The general rules decide whether another program's first header is such a type.
+  if (remarks.isImplied && !(remarks.isExact && count >= LEADING_ATTRIBUTES.length && record.valueSize >= 0))
+    return null;
   if (remarks.entry !== undefined) return shortEntryIn(record, remarks);
   const { contentType } = remarks;
   const usual = record.body.known.valueKindOf(contentType);
@@ -141,9 +164,10 @@ function usualEvent(record: RecordView, place: RecordOrigin): CloudEvent | null 
   if (types !== null) setTypes(fields, types, remarks);
   readData(record, fields, types?.get('data') ?? usual, remarks);
   readKeyAndTrace(record, fields, remarks);
-  const event = parseEvent(fields);
+  const event = parseStoredEvent(fields);
   if (remarks.isExact) {
     const dataType = dataTypeOf(event, usual);
+    if (remarks.isImplied && event.data === undefined) return null;
     const hasSameTypes = types === null ? dataType === null : remarks.types === typesOf(event, dataType);
     if (hasSameTypes && usual === 'json') notePattern(record, event, remarks);
     if (hasSameTypes) return record.valueSize > TEXT_CHARS_MIN ? withTextOfStart(event, record.value) : event;
@@ -173,7 +197,8 @@ function readHeaders(record: RecordView, attributes: EventFields, remarks: Speci
   let count = 0;
   let rank = 0;
   known.beginRecord();
-  for (let left = reader.readVarint(); left > 0; left--) {
+  const all = reader.readVarint();
+  for (let left = all; left > 0; left--) {
     const nameSize = reader.skipBytes();
     const header = known.find(reader.at - nameSize, nameSize);
     const size = reader.skipBytes();
@@ -184,6 +209,10 @@ function readHeaders(record: RecordView, attributes: EventFields, remarks: Speci
       continue;
     }
     const text = known.textOf(header, reader.at - size, size);
+    if (role === 'content type' && left === all && text === JSON_TYPE) {
+      remarks.isImplied = true;
+      continue;
+    }
     if (!header.isExact || header.rank < rank) remarks.isExact = false;
     rank = header.rank;
     if (role === 'attribute') {
@@ -211,7 +240,7 @@ function readKeyAndTrace(record: RecordView, fields: EventFields, remarks: Speci
   remarks.isExact = false;
   if (record.keySize <= 0) return;
   // The general rules treat a faulty attribute as such, even if the key replaces it.
-  if (fields.partitionkey !== undefined) parseEvent(fields);
+  if (fields.partitionkey !== undefined) parseStoredEvent(fields);
   fields.partitionkey = keyText(record.key);
 }
 

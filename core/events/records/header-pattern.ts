@@ -26,6 +26,13 @@ interface RecordPlaces {
   readonly end: number;
 }
 
+interface Sample {
+  /** Writing it gives the same record, and it has no trace and only strings as attributes. */
+  readonly event: CloudEvent;
+  /** Whether a content type comes before its attributes. */
+  readonly isImplied: boolean;
+}
+
 interface Comparer {
   isSame(a: number, b: number, size: number): boolean;
 }
@@ -38,11 +45,14 @@ export class HeaderPattern {
   readonly #tailSize: number;
   readonly #event: CloudEvent;
 
-  /** @param event  the record's. Writing it gives the same record, and it has no trace and only strings as attributes */
-  constructor(bytes: Buffer, comparer: Comparer, { valueEnd, end }: RecordPlaces, event: CloudEvent) {
+  constructor(bytes: Buffer, comparer: Comparer, { valueEnd, end }: RecordPlaces, { event, isImplied }: Sample) {
     const reader = new VarintReader(bytes, valueEnd, end);
     let leadAt = valueEnd;
     reader.readVarint();
+    if (isImplied) {
+      reader.skipBytes();
+      reader.skipBytes();
+    }
     // The event has its attributes in the order of their headers, and then the content type and the data.
     for (const name of Object.keys(event)) {
       if (name === 'datacontenttype' || name === 'data') break;

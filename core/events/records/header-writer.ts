@@ -11,7 +11,9 @@ import {
   ATTRIBUTE_PREFIX,
   CONTENT_TYPE,
   type DataKind,
+  impliesJson,
   isHeader,
+  JSON_TYPE,
   TRACE_HEADERS,
   TYPES,
 } from '../envelope/kafka-binding.ts';
@@ -34,9 +36,10 @@ export class HeaderWriter {
   #attributes: LastAttribute[] = [];
   #contentType: string | undefined;
   #dataType: DataKind | null = null;
-  /** Bytes of the headers including their count, and of the count alone. The headers end the record. */
+  #hasData = false;
+  /** Bytes of the headers including their count, and of what comes before the attributes. The headers end the record. */
   #bytes = 0;
-  #countBytes = 0;
+  #leadBytes = 0;
   /** Index of the record that may copy from the one before; never reached if that one was refused. */
   #nextRecord = -1;
 
@@ -49,7 +52,10 @@ export class HeaderWriter {
     if (isShortEntry(event)) return this.#putShort(at, event.id);
     const { count } = this.#buffer;
     const mayCopy =
-      count === this.#nextRecord && event.datacontenttype === this.#contentType && dataType === this.#dataType;
+      count === this.#nextRecord &&
+      event.datacontenttype === this.#contentType &&
+      dataType === this.#dataType &&
+      (event.data !== undefined) === this.#hasData;
     this.#nextRecord = -1;
     let end = mayCopy ? this.#putLikeLast(at, event) : OTHER_ATTRIBUTES;
     if (end === OTHER_ATTRIBUTES) end = this.#putAll(at, event, dataType);
@@ -76,7 +82,7 @@ export class HeaderWriter {
     let place = 0;
     // The part of the last record that is still to be copied.
     let from = buffer.end - this.#bytes;
-    let to = from + this.#countBytes;
+    let to = from + this.#leadBytes;
     for (const name in event) {
       const value = event[name];
       if (!isHeader(name, value)) continue;
@@ -101,7 +107,9 @@ export class HeaderWriter {
     const { datacontenttype: contentType } = event;
     const attributes: LastAttribute[] = [];
     let types = '';
-    let at = begin + 1;
+    const isImplied = impliesJson(event);
+    const first = isImplied ? buffer.putText(buffer.putText(begin + 1, CONTENT_TYPE), JSON_TYPE) : begin + 1;
+    let at = first;
     for (const name in event) {
       const value = event[name];
       if (!isHeader(name, value)) continue;
@@ -116,9 +124,11 @@ export class HeaderWriter {
     for (const name of traced) at = buffer.putText(buffer.putText(at, name), textOf(event[name]));
     if (contentType !== undefined) at = buffer.putText(buffer.putText(at, CONTENT_TYPE), contentType);
     if (types !== '') at = buffer.putText(buffer.putText(at, TYPES), types.slice(1));
-    const count = attributes.length + traced.length + Number(contentType !== undefined) + Number(types !== '');
+    const count =
+      attributes.length + traced.length + Number(contentType !== undefined || isImplied) + Number(types !== '');
     const end = buffer.putBefore(begin, 1, at, count);
-    this.#countBytes = 1 + end - at;
+    this.#leadBytes = first - begin + end - at;
+    this.#hasData = event.data !== undefined;
     this.#attributes = attributes;
     this.#contentType = contentType;
     this.#dataType = dataType;

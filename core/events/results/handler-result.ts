@@ -2,17 +2,19 @@
  * Checks what a handler returns, all of it: effects, reply, state and timers. Turns any value into plain data, or throws an error that
  * names the problem. Runs on the handler's own thread, so no unchecked value reaches the main thread.
  *
- * What has no meaning is ignored with a warning instead, because the handler has done its work by then, and a retry would repeat it.
+ * A stray value, such as what `Promise.all` resolves with, is ignored. A state or an event that would be thrown away is refused.
  */
 
 import { clone } from '../../kit/clone.ts';
-import type { OnDropped } from '../../kit/lossless-json.ts';
+import type { Dates } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
 import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
 import { parseEntryChanges } from '../entries/entries.ts';
 import { packRecords, unpackRecords } from '../envelope/carried-record.ts';
+import { copyGiven } from '../envelope/data-copy.ts';
 import { type CloudEvent, EventFormatError, type EventInit, hasFields, isRecord } from '../envelope/envelope.ts';
+import { jsonChangeIn } from '../envelope/json-change.ts';
 import { withTraceOf } from '../envelope/trace-context.ts';
 import { parseLabels } from '../labels/labels.ts';
 import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
@@ -34,10 +36,7 @@ export interface CheckedResult {
 }
 
 /** Reports a part of a result that is ignored. The caller logs only the first of each kind. */
-export type WarnOnce = (
-  kind: 'value' | 'function' | `bytes in ${string}` | 'no state' | 'timers' | 'entries' | 'labels' | 'tasks',
-  text: string,
-) => void;
+export type WarnOnce = (kind: 'value', text: string) => void;
 
 /** The key of a call, for a handler with state. */
 export interface CalledKey {
@@ -47,7 +46,9 @@ export interface CalledKey {
   readonly record: KeyRecord;
   readonly hasOnTimer: boolean;
   /** Which of these fields of a result count. */
-  readonly declares?: { readonly entries?: boolean | undefined; readonly labels?: boolean | undefined } | undefined;
+  readonly declares?: { readonly [Name in 'entries' | 'labels' | 'tasks']?: boolean | undefined } | undefined;
+  /** What becomes of a Date in the state, and in an entry. Default: a string. */
+  readonly dates?: { readonly state: Dates; readonly entries: Dates } | undefined;
   readonly nowMs: number;
   /** Identifies the call. */
   readonly cause?: () => string;
@@ -63,17 +64,18 @@ export function checkResult(
   warn: WarnOnce,
 ): CheckedResult {
   const given = fieldsOf(returned, key !== null, warn);
-  const effects = withReplies(effectsIn(given, delivery.event), delivery, given, warningsFor('replies', warn));
+  const effects = withReplies(effectsIn(given, delivery.event), delivery, given);
   if (key === null) return { result: effects };
-  const entries = parseEntryChanges(declaredIn(given, 'entries', key, warn), warningsFor('entries', warn));
+  const entries = parseEntryChanges(declaredIn(given, 'entries', key), key.dates?.entries ?? 'as strings');
   if (entries?.bytes) checkKeyLength(delivery.key ?? '');
+  declaredIn(given, 'tasks', key);
   const result = entries === undefined ? effects : { entries, ...effects };
-  const labels = declaredIn(given, 'labels', key, warn);
+  const labels = declaredIn(given, 'labels', key);
   const labelled = labels === undefined ? key.record : merged(key.record, { labels: parseLabels(labels) });
   const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage, key.by);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new RefusedError('the handler sets a timer, but has no onTimer');
-  const record = keyRecordText(after, warningsFor('state and timers', warn));
+  const record = keyRecordText(after, key.dates?.state);
   if (key.text === null && record !== null) checkKeyLength(delivery.key ?? '');
   return record === key.text ? { result } : { result, record };
 }
@@ -85,44 +87,48 @@ export function checkBatchResult(
   warn: WarnOnce,
 ): CheckedResult {
   const given = fieldsOf(returned, false, warn);
-  return { result: withBatchReplies(effectsIn(given, null), deliveries, given, warningsFor('replies', warn)) };
-}
-
-function warningsFor(what: string, warn: WarnOnce): OnDropped {
-  return (name, kind) => {
-    const place = name || 'a value';
-    if (kind === 'function') warn(kind, `${what} hold JSON, so ${place} is not stored: it is a function`);
-    else warn(`bytes in ${what}`, `it loses data of its ${what}: ${place}: JSON cannot hold bytes. Convert it first`);
-  };
+  return { result: withBatchReplies(effectsIn(given, null), deliveries, given) };
 }
 
 function declaredIn(
   given: Readonly<Record<string, unknown>>,
-  name: 'entries' | 'labels',
+  name: 'entries' | 'labels' | 'tasks',
   { declares }: CalledKey,
-  warn: WarnOnce,
 ): unknown {
   if (declares?.[name] === true) return given[name];
   if (given[name] != null)
-    warn(name, `it returned ${name}, which are not stored: declare ${name}: true in defineHandler`);
+    throw new RefusedError(`it returned ${name}, which it cannot store: declare ${name}: true in defineHandler`);
   return undefined;
 }
 
 function fieldsOf(returned: unknown, hasState: boolean, warn: WarnOnce): Readonly<Record<string, unknown>> {
   if (returned === undefined || returned === null) return {};
+  if (Array.isArray(returned) ? returned.some(isEmitted) : isEmitted(returned))
+    throw new RefusedError('it returned events in place of a result: return { events: [{ topic, event }] }');
   if (!isRecord(returned)) {
     const found = Array.isArray(returned) ? 'a list' : `a ${typeof returned}`;
     warn('value', `it returned ${found}, which is ignored: return nothing, or an object such as { events, reply }`);
     return {};
   }
   if (!hasState && (returned.timers != null || returned.state != null)) {
-    const what = returned.timers != null ? 'timers, which never fire' : 'a state, which is not stored';
-    warn('no state', `it returned ${what}: declare state: true in defineHandler`);
+    const what = returned.timers != null ? 'timers' : 'a state';
+    const fix = 'declare state: true in defineHandler, or return nothing';
+    throw new RefusedError(`it returned ${what}, which it cannot store: ${fix}`);
   }
-  // Earlier releases read these as empty, so they must not fail the event.
   if (isRecord(returned.timers) && !hasFields(returned.timers))
-    warn('timers', 'it returned timers as a Map or a promise, which is ignored: use Object.fromEntries or await');
+    throw new RefusedError('it returned timers as a Map or a promise: use Object.fromEntries or await');
   return returned;
+}
+
+/** A row of a database may have a `type` and `data` too, so only this shape counts. */
+function isEmitted(value: unknown): boolean {
+  return isRecord(value) && value.topic !== undefined && isRecord(value.event) && typeof value.event.type === 'string';
+}
+
+/** A clone would have the fields of an instance, such as a decimal number, and not what its `toJSON` returns. */
+function withJsonForms(emitted: EmittedEvent): EmittedEvent {
+  const hasForms = jsonChangeIn(emitted.event.data, '')?.isLoss === false;
+  return hasForms ? { ...emitted, event: copyGiven(emitted.event) } : emitted;
 }
 
 /** Clones the events, because their `data` must be able to cross threads. They join the trace of their origin. */
@@ -131,7 +137,7 @@ function effectsIn({ znodes, events }: Readonly<Record<string, unknown>>, origin
   const result: { znodes?: ZnodeEffect[]; events?: EmittedEvent[] } = {};
   if (znodes !== undefined) result.znodes = listOf(znodes, 'znodes').map(parseEffect);
   if (events === undefined) return result;
-  const parsed = listOf(events, 'events').map((one, index) => parseEmitted(one, `events[${index}]`));
+  const parsed = listOf(events, 'events').map((one, index) => withJsonForms(parseEmitted(one, `events[${index}]`)));
   const copies = clone(parsed);
   // The clone of a large event has lost its record.
   unpackRecords(copies, packRecords(parsed));

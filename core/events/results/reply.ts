@@ -10,7 +10,7 @@
  */
 
 import { messageOf } from '../../kit/errors.ts';
-import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
+import { losslessJson } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
@@ -223,12 +223,10 @@ export function withReplies(
   result: HandlerResult,
   { replyId: id, repliesLater }: CalledDelivery,
   { reply, replies }: Readonly<Record<string, unknown>>,
-  onDropped?: OnDropped,
 ): RepliedResult {
   if (id === undefined && replies === undefined) return result;
-  const all = laterReplies(replies, onDropped);
-  if (id !== undefined)
-    all.push(repliesLater && reply === undefined ? { id, isLater: true } : replyOf(id, reply, onDropped));
+  const all = laterReplies(replies);
+  if (id !== undefined) all.push(repliesLater && reply === undefined ? { id, isLater: true } : replyOf(id, reply));
   return all.length === 0 ? result : merged(result, { replies: all });
 }
 
@@ -237,18 +235,17 @@ export function withBatchReplies(
   result: HandlerResult,
   deliveries: readonly CalledDelivery[],
   { replies }: Readonly<Record<string, unknown>>,
-  onDropped?: OnDropped,
 ): RepliedResult {
-  const all = laterReplies(replies, onDropped);
+  const all = laterReplies(replies);
   for (const { replyId: id, repliesLater } of deliveries)
     if (id !== undefined) all.push(repliesLater ? { id, isLater: true } : { id });
   return all.length === 0 ? result : merged(result, { replies: all });
 }
 
-function laterReplies(replies: unknown, onDropped?: OnDropped): Reply[] {
+function laterReplies(replies: unknown): Reply[] {
   return (Array.isArray(replies) ? replies.filter(isLaterReply) : []).map(({ to, reply, error }) => {
     const id = to.slice(ADDRESS.length, ADDRESS.length + ID_MAX);
-    if (error === undefined || error === null) return replyOf(id, reply, onDropped);
+    if (error === undefined || error === null) return replyOf(id, reply);
     const { reason: given, cause } = propertiesOf(error);
     const reason = given === 'cancelled' || (given === 'dead-letter' && staysOpen(id)) ? given : 'failed';
     const message = isRecord(error) && typeof error.message === 'string' ? error.message : messageOf(error);
@@ -261,8 +258,8 @@ function errorReply(id: string, reason: RefusalReason, message: string, cause: u
   return { id, error: cause !== undefined && staysOpen(id) ? { ...error, cause: plainErrorOf(cause) } : error };
 }
 
-function replyOf(id: string, value: unknown, onDropped?: OnDropped): Reply {
-  const json = value === undefined ? undefined : losslessJson(value, 'replies', onDropped);
+function replyOf(id: string, value: unknown): Reply {
+  const json = value === undefined ? undefined : losslessJson(value, 'replies');
   const fault = json === undefined ? null : faultInReply(replyAddress(id), json);
   if (fault !== null) throw new RangeError(fault);
   return { id, json };

@@ -1,7 +1,7 @@
 /** Checks the arguments of `setState`, in the caller's process. */
 
 import { stringifyData } from '../../kit/deep-data.ts';
-import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
+import { losslessJson } from '../../kit/lossless-json.ts';
 import { parseEntryChanges } from '../entries/entries.ts';
 import { isRecord } from '../envelope/envelope.ts';
 import { parseLabels } from '../labels/labels.ts';
@@ -25,17 +25,12 @@ export function stateChangeOf(key: string, change: KeyChange, { ifState, raw }: 
     (value) => value === null || value === undefined,
   );
   if (!onlyDeletes) checkKeyLength(key);
-  const text = losslessJson({ state, timers, ifState }, 'state and timers', refuseFunctions('state and timers'));
+  losslessJson({ state }, 'state and timers', 'refused');
+  const text = losslessJson({ state, timers, ifState }, 'state and timers');
   if (text.length > 2 * KEY_RECORD_MAX + 100)
     throw new RangeError(`the state and timers of one key may take ${KEY_RECORD_MAX} characters`);
-  parseEntryChanges(entries, refuseFunctions('entries'), ENTRIES_BYTES_MAX);
+  parseEntryChanges(entries, 'refused', ENTRIES_BYTES_MAX);
   parseLabels(labels ?? null);
   taskValueText(tasks, 'tasks', ENTRIES_BYTES_MAX);
   return { ...JSON.parse(text), ...JSON.parse(stringifyData({ entries, labels, tasks, raw })) };
-}
-
-function refuseFunctions(what: string): OnDropped {
-  return (name, kind) => {
-    if (kind === 'function') throw new TypeError(`${what} hold JSON, and ${name || 'a value'} is a function`);
-  };
 }

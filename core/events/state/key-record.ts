@@ -10,7 +10,7 @@
  */
 
 import { isoTime } from '../../kit/iso-time.ts';
-import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
+import { type Dates, losslessJson } from '../../kit/lossless-json.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
@@ -82,13 +82,13 @@ export function parseState(text: string | null): unknown {
 }
 
 /** @throws RangeError if it is too large; TypeError for a value that JSON cannot express */
-export function keyRecordText(record: KeyRecord, onDropped?: OnDropped, max = KEY_RECORD_MAX): string | null {
+export function keyRecordText(record: KeyRecord, dates?: Dates, max = KEY_RECORD_MAX): string | null {
   const { state, timers, dead, setBy, labels } = record;
   if (state === undefined && timers.length + dead.length === 0 && labels === undefined) return null;
-  let text = `[${timers[0]?.atMs ?? null},${jsonOf(state, onDropped)}`;
+  let text = `[${timers[0]?.atMs ?? null},${jsonOf(state, dates)}`;
   const hasDeadPart = dead.length > 0 || labels !== undefined;
-  if (hasDeadPart || timers.length > 0) text += `,${timersText(timers, setBy, onDropped)}`;
-  if (hasDeadPart) text += `,${timersText(dead, undefined, onDropped)}`;
+  if (hasDeadPart || timers.length > 0) text += `,${timersText(timers, setBy)}`;
+  if (hasDeadPart) text += `,${timersText(dead, undefined)}`;
   if (labels !== undefined) {
     const labelsText = JSON.stringify(labels);
     text += `,${labelsText},${labelsText.length}`;
@@ -96,18 +96,18 @@ export function keyRecordText(record: KeyRecord, onDropped?: OnDropped, max = KE
   text += ']';
   if (text.length <= max) return text;
   // The limit is all the handler's. Its timers are then identified by their times.
-  if (setBy !== undefined) return keyRecordText({ ...record, setBy: undefined }, onDropped, max);
+  if (setBy !== undefined) return keyRecordText({ ...record, setBy: undefined }, dates, max);
   throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
 }
 
-function timersText(timers: readonly KeyTimer[], setBy: KeyRecord['setBy'], onDropped: OnDropped | undefined): string {
+function timersText(timers: readonly KeyTimer[], setBy: KeyRecord['setBy']): string {
   if (timers.length === 0) return '[]';
   const rows = timers.map((timer) => rowOf(timer, setBy?.get(timer.name)));
-  return jsonOf(rows, onDropped);
+  return jsonOf(rows);
 }
 
-function jsonOf(part: unknown, onDropped: OnDropped | undefined): string {
-  return losslessJson(part, 'state and timers', onDropped) ?? 'null';
+function jsonOf(part: unknown, dates?: Dates): string {
+  return losslessJson(part, 'state and timers', dates) ?? 'null';
 }
 
 /** When the record's earliest timer is due; null if it has none. */

@@ -2,7 +2,7 @@
 
 import { type CloudEvent, fields, flag, optional, type TopicRef, text } from 'threadkeeper/plugin';
 import { isTombstone, withRecordOf } from '../../../core/events/envelope/forwarded-record.ts';
-import { jsonLossesIn } from '../../../core/events/envelope/json-change.ts';
+import { jsonLossIn } from '../../../core/events/envelope/json-change.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { topicName, writeEvent } from '../../../core/hooks/topic-definition.ts';
 import { contextOf, eventOf, hasOnlyBytes, type Item, type OpenEvent } from '../item.ts';
@@ -37,8 +37,8 @@ function withData(event: OpenEvent, item: Item, topic: TopicRef): CloudEvent {
   // Bytes stay in `data_base64`.
   const data = event.data_base64 === undefined ? copyOf(item.value) : undefined;
   // A topic's schema checks this too. The commit would only refuse it, and with it each event that closes the same window.
-  const [loss] = typeof topic === 'string' ? jsonLossesIn(data, 'data') : [];
-  if (loss !== undefined) throw new TypeError(loss[1]);
+  const loss = typeof topic === 'string' ? jsonLossIn(data, 'data') : null;
+  if (loss !== null) throw new TypeError(loss);
   event.data = data;
   const written = synchronous(writeEvent(topic, event), `the schema of topic ${topicName(topic)}`);
   return item.isOriginal ? withRecordOf(item.cause, written) : written;

@@ -93,7 +93,7 @@ function onError(turn: Turn, error: unknown): void {
 async function storeResult(turn: Turn, replay: Replay, returned: unknown): Promise<void> {
   const what = 'the result of run';
   try {
-    const value = asStored(returned, what, (found) => turn.warn('Buffer', `${what} has ${found}`));
+    const value = asStored(returned, what);
     const checked = await check(turn.workflow.reply, value, what);
     if ('error' in checked) throw checked.error;
     turn.run.setResult({ value });

@@ -14,9 +14,9 @@ import { findRepeatedTransform } from './repeated-transform.ts';
 import type { Turn } from './turn.ts';
 
 /** @throws UsageError if the data is not JSON, or `input` refuses it or would transform it again */
-export async function checkedRound({ workflow, warn }: Turn, replay: Replay): Promise<NextRound> {
+export async function checkedRound({ workflow }: Turn, replay: Replay): Promise<NextRound> {
   const what = 'the data of continueAsNew';
-  const data = asStored(replay.nextRound?.data, what, (found) => warn('Buffer', `${what} has ${found}`));
+  const data = asStored(replay.nextRound?.data, what);
   const checked = await check(workflow.input, data, what);
   if ('error' in checked) throw checked.error;
   const output = writeOutput(data, checked.value);

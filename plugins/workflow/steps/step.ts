@@ -92,7 +92,7 @@ export class Step extends Request {
       const value = await this.#call(task, { warn, inside: label, attempt: context.attempt }, () =>
         this.#action(context),
       );
-      return asTaskResult(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
+      return asTaskResult(value, 'its result');
     } catch (error) {
       if (!isTriedAgain(task, error, attempts)) throw marked(error);
       // Kept in memory, and stored when the step ends. It is not worth a commit of its own.

@@ -4,6 +4,7 @@
  */
 
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
+import { refuseLosses } from '../../../core/events/envelope/json-change.ts';
 import { type IsForRun, markPublished } from '../../../core/events/envelope/shared-ids.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { idWarnings } from '../../../core/events/plan/id-warnings.ts';
@@ -39,7 +40,6 @@ import { Requests, type RunningEvents } from '../sink/requests.ts';
 import { type AskOthers, Feeders } from '../streams/feeders/feeders.ts';
 import { Merges } from '../streams/feeders/merges.ts';
 import { Advances } from './advances.ts';
-import { attributeHints } from './attribute-hints.ts';
 import {
   type CatalogAccess,
   type Converter,
@@ -54,6 +54,7 @@ import { OtherPools } from './other-pools.ts';
 import { Pauses } from './pauses.ts';
 import type { Pipeline } from './pipeline.ts';
 import { PipelineLock, type UnfinishedWork } from './pipeline-lock.ts';
+import { priorityHints } from './priority-hints.ts';
 import { Rounds } from './rounds.ts';
 
 /** @param signal  cancels all waits */
@@ -167,7 +168,7 @@ export class RunningPipelines {
     const topics = new Topics({ run, clock: seams.clock, log: seams.log, isForRun: this.#isForRun, currentName });
     const limiters = new Limiters(seams, this.closing.signal);
     limiters.configure(config.limiters);
-    const hint = attributeHints(() => this.checked.pipelines, seams.log);
+    const hint = priorityHints(() => this.checked.pipelines, seams.log);
     this.services = {
       directory,
       storeDirectory: options.storeDirectory ?? null,
@@ -374,6 +375,7 @@ export class RunningPipelines {
   }
 
   async #publish(topic: Topic, events: readonly CloudEvent[]): Promise<void> {
+    if (topic.storesJson) refuseLosses(events);
     // A full topic in memory makes no room during a hold, and does not move.
     const counted = topic.canPrepare ? 1 : 0;
     this.publishing += counted;

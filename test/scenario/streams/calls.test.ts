@@ -9,7 +9,7 @@ import { HeldService } from './held-service.ts';
 import { add, at, numbers, SUM, TEN_SECONDS } from './support.ts';
 
 const t = suite('scenario/streams/calls');
-const NO_JITTER = { jitter: 0 };
+const NO_JITTER = { delayMs: 100, jitter: 0 };
 
 let topology: TestTopology;
 t.after.each(() => topology?.close());

@@ -1,6 +1,7 @@
 /** Starts a runtime's pipelines, with their catalog and their live configuration, and gives them what the other parts offer. */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { refuseLosses } from '../../../../core/events/envelope/json-change.ts';
 import type { PipelinesReport } from '../../../ensemble/monitoring.ts';
 import { pipelineSeams, type Seams } from '../../../events/shared/seams.ts';
 import type { BrokerLags } from '../../../events/topics.ts';
@@ -16,7 +17,6 @@ import type { PipelineCatalog } from '../../services/catalog/pipeline-catalog.ts
 import type { Processes } from '../../services/processes/processes.ts';
 import { AttemptCounts } from '../../services/taps/attempt-counts.ts';
 import { withCallersTrace } from '../../services/taps/callers-trace.ts';
-import { jsonWarnings, storesJson } from '../../services/taps/json-warnings.ts';
 import type { EnsemblePart } from './ensemble-part.ts';
 import type { EventLogPart } from './event-log-part.ts';
 import type { Part, PartContext, PartStart } from './part.ts';
@@ -45,7 +45,6 @@ export class PipelinesPart implements Part {
   readonly untilBackedUp: ((timeoutMs?: number) => Promise<void>) | undefined;
   readonly #context: PartContext;
   readonly #uses: Uses;
-  readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   #brokerLags: BrokerLags | null = null;
   /** Set by `windDown`. */
   #hasReaders: (() => boolean) | null = null;
@@ -55,7 +54,6 @@ export class PipelinesPart implements Part {
     this.#context = context;
     this.#uses = uses;
     this.untilBackedUp = backup?.acknowledges ? (timeoutMs) => backup.untilSafe(timeoutMs) : undefined;
-    this.#warnOfJson = jsonWarnings(context.log, (topic) => storesJson(this.running, topic));
   }
 
   async start(start: PartStart): Promise<void> {
@@ -120,9 +118,9 @@ export class PipelinesPart implements Part {
   }
 
   async #publishWithoutPipeline(topic: string, events: readonly EventInit[]): Promise<void> {
+    refuseLosses(events);
     const toLog = (): Promise<void> => this.#uses.eventLog.publish(topic, events);
     await (this.catalog?.publish(topic, events, toLog) ?? toLog());
-    this.#warnOfJson(topic, events);
   }
 
   async #startPipelines({ loaded, options, apps }: PartStart): Promise<Pipelines> {
@@ -158,7 +156,6 @@ export class PipelinesPart implements Part {
       askOthers: processes.all && (async (request) => (await processes.all?.gather('feederReport', request)) ?? []),
       others: processes.all ?? null,
       seams: pipelineSeams(this.#context.log),
-      onPublished: this.#warnOfJson,
       untilBackedUp: this.untilBackedUp,
       restoredBackup: this.#uses.backup?.restored,
       restore: restoreOf(role.config.ensemble),

@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { copyData, copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { refuseLosses } from '../../../../core/events/envelope/json-change.ts';
 import { recordJsonOf, withRecordsJson } from '../../../../core/events/envelope/record-json.ts';
 import { keepingText } from '../../../../core/events/envelope/text-data.ts';
 import {
@@ -53,7 +54,6 @@ import { checkCall } from '../../../pipelines/call-options.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import { type EventsOptions, typedEvents } from '../../services/observers/typed-events.ts';
 import { withCallersTrace } from '../../services/taps/callers-trace.ts';
-import { jsonWarnings } from '../../services/taps/json-warnings.ts';
 import { CoordinatedOperations, LazyCoordinator } from '../coordination/coordinated-operations.ts';
 import type { ConfiguredPipelines, Coordinator } from '../coordination/coordinator.ts';
 import { FeedReader } from '../link/feed-reader.ts';
@@ -146,7 +146,6 @@ export class RemoteRuntime extends CoordinatedOperations {
     () => this.#link.ownersPort() !== null,
   );
   readonly #warn: (text: string, stack?: string) => void;
-  readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   /** Resolves once the process knows all subscriptions, so that a subscriber sees what its program publishes next. Null if it does. */
   #subscribed: Promise<void> | null = null;
   readonly #publishes = new PublishQueue((topic, events) => this.store(topic, events), 'program');
@@ -164,7 +163,6 @@ export class RemoteRuntime extends CoordinatedOperations {
     this.transport = this.http;
     this.hostLog = log;
     this.#warn = (text, stack) => log('warn', text, stack);
-    this.#warnOfJson = jsonWarnings(log, () => true);
   }
 
   /**
@@ -192,7 +190,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     const writing = writeEvents(topic, typeof topic === 'string' ? events : copyGiven(events));
     const written = this.#traced(writing instanceof Promise ? await writing : writing);
     const name = topicName(topic);
-    this.#warnOfJson(name, written);
+    refuseLosses(written);
     const encoded = encodeEvents(this.#link.isJoined ? identified(written) : written);
     await this.#subscribed;
     return await this.#batches.publish(name, encoded);
@@ -220,7 +218,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     this.#publishes.flush(topic);
     const checked = await writeEvent(topic, copyGiven(event));
     const [written = checked] = this.#traced([checked]);
-    this.#warnOfJson(topicName(topic), [written]);
+    refuseLosses([written]);
     // Such a request is repeated for the next process, which must not handle it again.
     const repeats = this.#link.isJoined || options.onDuplicate === 'reply';
     const once =

@@ -14,7 +14,13 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 
 /** ajv wants `code` for standalone modules, which we don't generate. */
 const regExp = Object.assign((pattern: string) => patternOf(pattern), { code: 'patternOf' });
-const AJV: Options = Object.freeze({ strict: false, validateFormats: false, logger: false, code: { regExp } });
+const AJV: Options = Object.freeze({
+  strict: false,
+  validateFormats: false,
+  ownProperties: true,
+  logger: false,
+  code: { regExp },
+});
 const LONG_NUMBER = /^-?[1-9]\d{15,}$/;
 const LONG_NUMBER_INSIDE = /"-?[1-9]\d{15,}"/;
 

@@ -58,6 +58,7 @@ import {
 } from './pipeline-config.ts';
 import { scheduleWarnings } from './schedule-warnings.ts';
 import { schedulesRecipe } from './schedules.ts';
+import { unsendableIn } from './unsendable.ts';
 
 /** Only a warning: a call of the app in `create` works unless it is awaited, and nothing shows whether it is. */
 const OWN_CALL = 'If it awaits a call of its own app, remove that await: the call waits for the start';
@@ -486,11 +487,6 @@ function declaredFlow({ plugin, recipe, options }: CheckedStep<unknown>): StepFl
   }
 }
 
-const NOT_PLAIN = {
-  expected: 'plain data, because the handler runs on pool threads (threads: 0 runs it inline)',
-  found: 'a function or another value that cannot be sent',
-};
-
 async function checkHandler(
   assemble: AssembleOptions,
   given: HandlerConfig,
@@ -523,8 +519,11 @@ async function checkHandler(
   const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
   const state = recipe.state ?? null;
   const { startTimer = systemTimer, clock } = seams;
-  if (threads > 0 && (!isPlain(config.options) || !isPlain(source.options)))
-    problems.push({ origin, key: `${key}.options`, ...NOT_PLAIN });
+  const unsendable = threads > 0 ? (unsendableIn(config.options) ?? unsendableIn(source.options)) : null;
+  if (unsendable !== null) {
+    const expected = 'plain data, because the handler runs on pool threads (threads: 0 runs it inline)';
+    problems.push({ origin, key: `${key}.options${unsendable.path}`, expected, found: unsendable.found });
+  }
   const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
     const { pipeline, pipelineNames, isShared, round, topic, log, watch, znodeSource } = context;
     if (threads > 0) {
@@ -636,15 +635,6 @@ async function gather<Result>(problems: ConfigProblem[], check: () => Promise<Re
     if (!(error instanceof ConfigError)) throw error;
     problems.push(...error.problems);
     return undefined;
-  }
-}
-
-function isPlain(value: unknown): boolean {
-  try {
-    structuredClone(value);
-    return true;
-  } catch {
-    return false;
   }
 }
 

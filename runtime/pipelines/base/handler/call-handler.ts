@@ -11,6 +11,7 @@ import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope
 import { isRunCancel } from '../../../../core/events/envelope/run-cancel.ts';
 import { RefusedError } from '../../../../core/events/results/failure.ts';
 import {
+  type CalledKey,
   type CheckedResult,
   checkBatchResult,
   checkResult,
@@ -164,7 +165,9 @@ export function handlingOf(
 }
 
 /** @throws TypeError if the handler cannot work as its plugin declares it */
-export function unitOf({ handler, state }: LoadedHandler): 'event' | 'batch' {
+export function unitOf({ handler, state, declares }: LoadedHandler): 'event' | 'batch' {
+  if (handler.runTask !== undefined && !declares?.tasks)
+    throw new TypeError('it has runTask, but its tasks would never start: declare tasks: true in defineHandler');
   if (handler.handleBatch === undefined) return 'event';
   if (state !== null) throw new TypeError('a handler with state needs handle: handleBatch has no key of its own');
   return 'batch';
@@ -294,6 +297,7 @@ function callWithState(
         key,
         lineage: declares?.tasks ? withPriority(withTrace(chain, trace), priority) : lineage,
         declares,
+        dates: datesOf(loaded),
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),
       };
@@ -306,6 +310,15 @@ function callWithState(
       return andThen(checkState(schema, parseKeyRecord(checked.record).state, 'the returned state'), () => checked);
     });
   });
+}
+
+const NO_DATES = { state: 'refused', entries: 'refused' } as const;
+const REVIVED_DATES = { state: 'as strings', entries: 'refused' } as const;
+
+/** A schema can turn the string into a Date again. A run stores the data of its events, in which a Date becomes a string. */
+function datesOf({ state, declares }: LoadedHandler): CalledKey['dates'] {
+  if (declares?.view?.runs !== undefined) return undefined;
+  return state === true ? NO_DATES : REVIVED_DATES;
 }
 
 /** Gives a call its key's state, and whatever else the handler has declared. */
@@ -374,7 +387,7 @@ function applyChange(
   const called = {
     text,
     record: parseKeyRecord(text),
-    declares: { entries: true, labels: true },
+    declares: { entries: true, labels: true, tasks: true },
     key: handling.key ?? '',
     by: 'setState' as const,
     lineage: lineageOf(handling, declares?.tasks ? nextOrder(clock) : undefined),

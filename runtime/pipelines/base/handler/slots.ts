@@ -125,8 +125,6 @@ export class Slots {
     };
     this.#tasks = new TaskCalls({ ...options, claim: (ticket) => this.#claimTask(ticket) }, this.main);
     const { clock } = options.loaded;
-    if (options.loaded.handler.runTask !== undefined && !options.loaded.declares?.tasks)
-      this.#warn('tasks', 'it has runTask, but its tasks never start: declare tasks: true in defineHandler');
     // In whole milliseconds, an instant call would look slow whenever the clock ticks.
     this.#now = clock === systemClock ? preciseMs : () => clock.elapsedMs();
   }

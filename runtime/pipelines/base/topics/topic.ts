@@ -116,6 +116,11 @@ export class Topic {
     return this.canPrepare || this.propagator.guarantee === 'at-least-once';
   }
 
+  /** A topic in memory keeps its values, and a schema may encode them in its own way. */
+  get storesJson(): boolean {
+    return this.isDurable && this.#schema?.encodes !== true;
+  }
+
   /** For each event, how its data violates the topic's schema, or null. Null if all are valid, or there is no schema. */
   async faultsOf(events: readonly CloudEvent[]): Promise<readonly (string | null)[] | null> {
     if (this.#schema === null) return null;

@@ -11,6 +11,7 @@ import {
   EventFormatError,
   type EventInit,
 } from '../../../../core/events/envelope/envelope.ts';
+import { lossInEvent, refuseLosses } from '../../../../core/events/envelope/json-change.ts';
 import { type IsForRun, markEmitted, type NumberedEvent } from '../../../../core/events/envelope/shared-ids.ts';
 import type { RecordStamp } from '../../../../core/events/operators/joined-changes.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
@@ -156,6 +157,7 @@ export class Topics {
     for (const event of events) {
       try {
         const complete = this.complete(event, '/check');
+        if (topic.storesJson) refuseLosses([complete]);
         const [fault = null] = (await topic.faultsOf([complete])) ?? [];
         faults.push(fault ?? topic.faultOf(complete));
       } catch (error) {
@@ -184,6 +186,8 @@ export class Topics {
       for (const one of emitted) {
         const topic = this.addressed(one.topic);
         const event = this.#complete(markEmitted(one, pipeline, this.#isForRun), source, time);
+        const loss = topic.storesJson ? lossInEvent(event) : null;
+        if (loss !== null) return `an event for topic ${topic.name} is refused: ${loss}`;
         const others = byTopic.get(topic);
         if (others === undefined) byTopic.set(topic, [event]);
         else others.push(event);

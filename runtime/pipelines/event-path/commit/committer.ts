@@ -384,7 +384,11 @@ export class Committer implements Commits, HeldCommits {
     const isLarge = recordsOfOperatorsIn(group) >= LARGE_RECORDS;
     if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
     const emission = isEmpty ? NO_EMISSION : await topics.emissionOf(emitted, pipeline, from, changes);
-    if (typeof emission === 'string') throw new Error(emission);
+    if (typeof emission === 'string') {
+      // A deploy may be about to add a topic. Otherwise a retry would repeat the handler's work, for the same refusal.
+      const retryable = emitted.some(({ topic }) => topics.get(topics.currentName(topic)) === undefined);
+      throw Object.assign(new Error(emission), { retryable });
+    }
     if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
     const publishes = [...emission.publishes];
     if (deadLetters.length > 0) publishes.push(...(await letters.forTransaction(deadLetters, this.#options.signal)));

@@ -8,6 +8,7 @@
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, completeEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
+import { refuseLosses } from '../../../../core/events/envelope/json-change.ts';
 import type { Yielded } from '../../../../core/events/envelope/yielded.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { GeneratedBatch } from '../../../../core/events/scheduling/overflow.ts';
@@ -220,7 +221,9 @@ export class Source {
     const time = new Date(seams.clock.now()).toISOString();
     for (const value of yielded) {
       try {
-        events.push(completeEvent(value, { id: this.#ids.next(), source: `/pipelines/${storedName}`, time }));
+        const event = completeEvent(value, { id: this.#ids.next(), source: `/pipelines/${storedName}`, time });
+        if (topic.storesJson) refuseLosses([event]);
+        events.push(event);
       } catch (cause) {
         this.#deadLetter(
           value instanceof UndecodedEvent ? value.value : value,

@@ -45,6 +45,13 @@ operators('dedupe forgets the oldest events beyond keysMax', async () => {
   );
 });
 
+operators('by default, dedupe remembers any number of events within withinMs', async () => {
+  const bench = await operatorBench(dedupe, {});
+  const time = second(1);
+  for (let id = 0; id <= 100_000; id += 1) bench.feed({ id: String(id), time });
+  assert.equal(bench.feed({ id: '0', time }), []);
+});
+
 operators('lookup joins events with the newest row of their key', async () => {
   const bench = await operatorBench(lookup, { table: { part: 'type', is: 'user' }, by: 'data.user', as: 'profile' });
   const user = (data: unknown, id: string) => ({ type: 'user', data, partitionkey: id });

@@ -89,16 +89,4 @@ t('a promise in the data of a start or an event is refused, and nothing is store
   assert.equal([topology.events('flow').length, topology.events('job').length], [1, 0]);
 });
 
-t('each other kind of value that JSON loses gets one warning for its topic', async () => {
-  const runs = await start(async () => {});
-  const jobs = runsOf(topology, job);
-  for (const _ of [1, 2]) await jobs.start({ items: new Map(), more: new Map(), tags: new Set() });
-  await jobs.start({ items: new Map(), upload: new Blob([]), at: new Date(0) });
-  await runs.start(new Map());
-  const found = [...log().matchAll(/topic (\w+) loses data.* this (\w+)/g)].map(
-    ([, topic, kind]) => `${topic} ${kind}`,
-  );
-  assert.equal(found, ['job Map', 'job Set', 'job Blob', 'flow Map']);
-});
-
 t.run();

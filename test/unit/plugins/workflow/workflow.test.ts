@@ -442,7 +442,6 @@ for (const [message, run] of [
     /waitFor "z" is not awaited/,
     async (c) => [await Promise.race([c.sleep('x', 1)]), void Promise.all([c.waitFor('z')]), await c.sleep('y', 1)],
   ],
-  [/the result of step "x" has a Buffer/, (c) => c.step('x', () => ({ file: Buffer.from('a') }))],
 ] satisfies [RegExp, Run][]) {
   t(`a run is done, with a warning: ${message.source}`, async () => {
     await open(async (context) => [await undoable(context, 'a'), await run(context)]);

@@ -131,13 +131,13 @@ t('without their declaration, entries and labels are ignored or refused, with ad
       name: 'old',
       state: true,
       create: () => ({
-        handle: async ({ data }, { entries }) => ({ state: data ?? (await entries.list()), entries: [1], labels: 7 }),
+        handle: async ({ data }, { entries }) => (data ?? { state: await entries.list() }) as object,
       }),
     }),
   );
-  await change(1);
-  assert.equal(await collect(app.states('p')), [{ key: 'ada', state: 1, timers: [] }]);
-  assert.match(JSON.stringify(app.lines), /declare labels: true/);
+  await assert.rejects(() => change({ state: 1, labels: { a: 'b' } }), /declare labels: true/);
+  await assert.rejects(() => change({ state: 1, entries: { a: 1 } }), /declare entries: true/);
+  assert.equal(await collect(app.states('p')), []);
   await assert.rejects(() => change(null), /declare entries: true/);
   await assert.rejects(() => app.setState('p', 'ada', { entries: { a: 1 } }), /declare entries: true/);
 });

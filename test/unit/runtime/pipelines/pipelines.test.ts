@@ -248,12 +248,15 @@ pipelines('unknown steps and invalid options are configuration errors, reported 
 });
 
 pipelines('options that cannot be sent to a pool thread are refused with a way out', async () => {
-  const handler = { use: testPlugin('slow-handler'), options: { delayMs: 1, notify: () => 1 } };
-  const error = await assert.rejects(
-    startTestPipelines({ pipelines: [{ name: 'p', topic: 't', handler }] }),
-    ConfigError,
-  );
-  assert.match(error.message, /threads: 0 runs it inline/);
+  for (const [value, message] of [
+    [() => 1, /options.extra.0: .*threads: 0 runs it inline.*a function/],
+    [Buffer.from('a'), /options.extra.0: .*an instance of Buffer/],
+    [new Map([['eu', new (class Prices {})()]]), /options.extra.0.0.1: .*an instance of Prices/],
+  ] as const) {
+    const handler = { use: testPlugin('slow-handler'), options: { delayMs: 1, since: new Date(), extra: [value] } };
+    const starting = startTestPipelines({ pipelines: [{ name: 'p', topic: 't', handler }] });
+    assert.match((await assert.rejects(starting, ConfigError)).message, message);
+  }
 });
 
 pipelines.run();

@@ -47,6 +47,18 @@ binding('an event is a record in binary mode: plain headers, the data as it is, 
   });
 });
 
+binding('JSON has a content type, also if its event names none, and the event reads back without one', () => {
+  const written = writeKafkaRecord(EVENT);
+  assert.is(written.headers.get('content-type')?.toString(), 'application/json');
+  assert.equal(readKafkaRecord(written, PLACE), EVENT);
+  assert.is(writeKafkaRecord({ ...EVENT, data: undefined }).headers.has('content-type'), false);
+});
+
+binding('a stored event keeps a time that a new one may not have', () => {
+  const notbefore = '2024-02-30T00:00:00Z';
+  assert.is(readKafkaRecord(record('1', { ...CE, ce_notbefore: notbefore }), PLACE).notbefore, notbefore);
+});
+
 binding('every event reads back as it was written, whatever its data and attributes are', () => {
   const { data: _, ...bare } = EVENT;
   const bytes = Buffer.from([0, 255, 128, 10]).toString('base64');

@@ -374,7 +374,7 @@ t('a task waits while its handler declares no tasks, and status says so', async 
   const { rig, clock, send, stateOf } = await withTasks(slow);
   const { options } = rig;
   await send('a', { job: {} });
-  rig.options = { ...options, declares: {}, hasState: true };
+  rig.options = { ...options, declares: {}, hasState: true, handler: () => ({ handle() {} }) };
   await rig.restart();
   await send('b', { ignored: {} });
   await clock.advance(5000);

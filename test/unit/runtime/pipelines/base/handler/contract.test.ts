@@ -40,24 +40,24 @@ for (const threads of [0, 2]) {
   t(
     `${where}, a promise, an invalid Date or a function as the state fails the event, and the state stays`,
     async () => {
-      await handle(['good', 'promise', 'date', 'function'], { threads, retry: { attempts: 1 } });
+      await handle(['good', 'promise', 'date', 'function', 'method'], { threads, retry: { attempts: 1 } });
       assert.equal(
         run.pipelines.deadLetters().map(({ cause }) => cause.message.split('JSON, and ')[1]),
-        ['n is a promise: await it', 'at is an invalid Date', 'the state is a function'],
+        ['n is a promise: await it', 'at is an invalid Date', 'the state is a function', 'save is a function'],
       );
       assert.equal(await run.pipelines.keysOf('p').stateOf('a'), { n: 1 });
     },
   );
 
-  t(`${where}, a method in the state and a result that is no object are ignored, each with one warning`, async () => {
-    await handle(['method', 'method', 'string', 'number', 'list'], { threads });
-    assert.equal([linesWith(/save is not stored/).length, linesWith(/which is ignored/).length], [1, 1]);
-    assert.equal([linesWith(/^string/), await run.pipelines.keysOf('p').stateOf('a')], [['string 1'], { n: 3 }]);
+  t(`${where}, a result that is no object is ignored, with one warning`, async () => {
+    await handle(['string', 'number', 'list'], { threads });
+    assert.equal([linesWith(/which is ignored/).length, linesWith(/^string/)], [1, ['string 1']]);
   });
 
-  t(`${where}, timers of a handler without state get one warning that names the fix`, async () => {
-    await handle(['timers', 'timers'], { threads, use: testPlugin('contract-stateless') });
-    assert.is(linesWith(/timers, which never fire: declare state: true/).length, 1);
+  t(`${where}, timers of a handler without state fail the event at once, and the error names the fix`, async () => {
+    await handle(['timers'], { threads, use: testPlugin('contract-stateless') });
+    const [letter] = run.pipelines.deadLetters();
+    assert.match(`${letter?.attempts} ${letter?.cause.message}`, /^1 .*returned timers.*declare state: true/);
   });
 
   t(`${where}, a timeout aborts the signal and fails only its event`, async () => {

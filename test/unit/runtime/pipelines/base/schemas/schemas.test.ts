@@ -259,4 +259,9 @@ schemas('data that makes a schema throw is refused, and has no other effect', as
   assert.is(await judge(async () => fail())({}), 'the schema threw TypeError: no lines');
 });
 
+schemas('a name that every object inherits does not count as present', async () => {
+  assert.match((await compileJsonSchema({ required: ['constructor'] })).faultOf({}) ?? '', 'constructor');
+  assert.is((await compileJsonSchema({ properties: { toString: { type: 'string' } } })).faultOf({}), null);
+});
+
 schemas.run();

@@ -161,12 +161,12 @@ t('state that no longer fits the schema fails its own key, and is not lost', asy
   assert.equal(rig.emitted, [4, 3]);
 });
 
-t('without state in the plugin, such fields of a result mean nothing; with handleBatch, state is refused', async () => {
+t('without state in the plugin, a result with state fails; with handleBatch, state is refused', async () => {
   const plain = await HandlerRig.start({
     handler: () => ({ handle: () => ({ state: 1, timers: { x: { afterMs: 1 } } }) }),
   });
   await plain.publish(['1']);
-  assert.equal([plain.status.handled, plain.status.keys], [1, 0]);
+  assert.equal([plain.status.handled, plain.status.deadLetters, plain.status.keys], [0, 1, 0]);
   await assert.rejects(
     HandlerRig.start({ state: true, handler: () => ({ handleBatch() {} }) }),
     /with state needs handle/,
