@@ -26,12 +26,7 @@ const configuration = (extension: string, data: string) => ({
     {
       name: 'greetings',
       topic: 'guests',
-      handler: {
-        use: `./plugins/greeter.${extension}`,
-        options: { greeting: 'hello' },
-        // Two to five minutes in all, which outlasts the restart of a database.
-        retry: { attempts: 15, delayMs: 500, maxDelayMs: 30_000 },
-      },
+      handler: { use: `./plugins/greeter.${extension}`, options: { greeting: 'hello' } },
     },
     // `runsOf` looks for a pipeline and a topic with the name of the definition.
     { name: 'mail', topic: 'mail', handler: `./plugins/mail.${extension}` },
