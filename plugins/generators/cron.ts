@@ -144,7 +144,7 @@ interface ScheduleProgress {
 
 const NOTHING: ScheduleProgress = Object.freeze({ lastMs: -Infinity, made: 0 });
 
-/** @param pattern  the schedule and its zone. Earlier releases did not store it */
+/** @param pattern  the schedule and its zone. A checkpoint without one counts for any */
 function reachedBy(checkpoint: unknown, pattern: string, nowMs: number): ScheduleProgress {
   if (typeof checkpoint !== 'object' || checkpoint === null) return NOTHING;
   const stored = { ...NOTHING, pattern, dueMs: null, ...checkpoint };

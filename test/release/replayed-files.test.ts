@@ -3,6 +3,7 @@
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
 import { builtRelease, entryFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -25,7 +26,7 @@ function site() {
     const { start }: typeof import('threadkeeper') = await import(pathToFileURL(entryFile(ROOTS[age], '.')).href);
     const seen: unknown[] = [];
     const generator = { use: 'replay', options: { file: 'rows.csv', type: 'row', ...options } };
-    const handler = ({ data }: { readonly data?: unknown }) => void seen.push(Object(data).v);
+    const handler = ({ data }: { readonly data?: unknown }) => void seen.push(propertiesOf(data).v);
     const pipelines = [{ name: 'rows', topic: 'rows', generator, handler }];
     const config = { ensemble: { replicas: 1, clientPort: 0, dataDir: 'data' }, propagator, pipelines };
     const runtime = await start({ config, cwd, env: {}, log: () => undefined });

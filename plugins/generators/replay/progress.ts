@@ -26,12 +26,16 @@ interface Replayed {
 /** @returns the index of the first row to emit, or null if that is unknown */
 export function firstNewRow(file: TimedFile, checkpoint: unknown): number | null {
   // Another generator may have left the checkpoint.
-  const replayed: Replayed | undefined = Object(checkpoint).replay;
-  if (replayed === undefined) return 0;
+  if (!isOwn(checkpoint)) return 0;
+  const replayed = checkpoint.replay;
   const { count, lastMs = Infinity } = replayed;
   if (count === undefined) return null;
   if (replayed.file === file.digest || new Progress(file).after(count).replay.rows === replayed.rows) return count;
   return file.rows.every(({ timeMs }) => timeMs > lastMs) ? 0 : null;
+}
+
+function isOwn(checkpoint: unknown): checkpoint is { readonly replay: Replayed } {
+  return typeof checkpoint === 'object' && checkpoint !== null && 'replay' in checkpoint;
 }
 
 /** Makes the checkpoints of one file, with rising counts. */
