@@ -5,7 +5,6 @@ import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from 'threadkeeper/client';
 import { startTestEnsemble } from 'threadkeeper/testing';
-import { HookTable } from '../../core/hooks/plugin-hooks.ts';
 import { upgradeData } from '../../runtime/app/services/upgrade/upgrade.ts';
 import { clientZnodes } from '../../runtime/events/shared/client-znodes.ts';
 import { EventZnodes } from '../../runtime/events/shared/event-znodes.ts';
@@ -228,7 +227,7 @@ t('on Kafka, a crash after any write of the upgrade leads to the same znodes', a
     const host = {
       config: unchecked<never>(nothing),
       checked: nothing,
-      hooks: new HookTable(),
+      hooks: unchecked<never>(null),
       topics: async () => unchecked<never>(null),
     };
     const run = upgradeData({ ...host, znodes: crashing, log: seams.log, origin: '', ownId: 'new', async wait() {} });
