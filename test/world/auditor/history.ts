@@ -249,7 +249,12 @@ export interface Survey extends Span {
   /** By key: what `stateOf`, `states` and `entries` have. */
   readonly ledger: Readonly<Record<string, LedgerViews>>;
   readonly mirror: Readonly<Record<string, readonly Line[]>>;
-  readonly letters: readonly { readonly pipeline: string; readonly id: string; readonly cause: string }[];
+  readonly letters: readonly {
+    readonly pipeline: string;
+    readonly id: string;
+    readonly cause: string;
+    readonly eventId?: string;
+  }[];
   readonly runs: Readonly<Record<string, RunViews>>;
   /** By key: the ids of a digest's unread comments, and with `READ_SUFFIX` those that its runs have read. */
   readonly comments?: Readonly<Record<string, readonly string[]>>;

@@ -81,8 +81,11 @@ export const PLAN_RULES: Rules = {
       // Only a round that has got past its wait is sure to have seen the events before it.
       const passed = inRound(certain(attempts), round).some(({ part }) => part === 'close') ? round : round - 1;
       const [renewal] = inRound(attempts, passed);
+      // A run's end turns the notes that it has left unread into dead letters. One that came too late has not arrived.
+      const unread = plan.survey.letters.filter(({ cause }) => !cause.endsWith('its run has ended'));
+      const known = [...notes, ...unread.map(({ eventId }) => eventId)];
       for (const note of acknowledged(history, 'approve', start))
-        if (!notes.includes(note.given.id) && mustArrive(history, note, renewal, plan))
+        if (!known.includes(note.given.id) && mustArrive(history, note, renewal, plan))
           yield `${id} has lost ${note.given.id}, which was sent ${timeOf(note)}`;
     }
   },

@@ -235,6 +235,7 @@ async function readAll(recorder: Recorder): Promise<Omit<Survey, 'isRepaired' | 
     pipeline: topic,
     id: String(fieldsOf(fieldsOf(event).data).id ?? JSON.stringify(event)),
     cause: cause.message,
+    eventId: String(fieldsOf(event).id),
   }));
   const comments = pipelines.includes('digest') ? await ask(recorder, 1, readComments) : {};
   await readUnusedKey(recorder, pipelines, `nobody/${began}`);
