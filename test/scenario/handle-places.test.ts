@@ -56,7 +56,7 @@ t.after(async () => {
 
 t('the table has every member of a handle', () => {
   const members = new Set<string>();
-  for (let one = handlesOf(unchecked({})).flows; one !== Object.prototype; one = Object.getPrototypeOf(one))
+  for (let one = handlesOf(unchecked({ peek() {} })).flows; one !== Object.prototype; one = Object.getPrototypeOf(one))
     for (const name of Object.getOwnPropertyNames(one)) members.add(name);
   members.delete('constructor');
   assert.equal(Object.keys(CALLS).sort(), [...members].sort());
