@@ -23,7 +23,8 @@ export interface SharedValue {
  * For a growth, it replaces the entry by entries that each have one key. For an erase, it drops the values of the `erased` keys, and keeps
  * the others together: an entry for each of those would multiply the records that the erase writes and reads.
  */
-export type SplitEntry = (name: string, state: StateStore, erased?: KeyMatcher) => void;
+export type SplitEntry = (name: string, state: StateStore, erased?: ErasedKeys) => void;
+export type ErasedKeys = KeyMatcher;
 
 const NO_KEYS: readonly string[] = [];
 

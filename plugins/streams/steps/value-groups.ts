@@ -7,7 +7,7 @@
  */
 
 import { type StateStore, timeKey } from 'threadkeeper/plugin';
-import type { KeyMatcher } from '../../../core/events/envelope/key-selection.ts';
+import type { ErasedKeys } from '../../../core/events/operators/shared-entries.ts';
 import { SHARED, type SharedValue } from '../../../core/events/operators/shared-entries.ts';
 import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import type { TimedEntry } from '../../../core/events/operators/time-index.ts';
@@ -192,7 +192,7 @@ export function withGroupEntries(others: StepEntries): StepEntries {
 }
 
 /** The values before its cursor have left. */
-function splitGroup(name: string, state: StateStore, erased?: KeyMatcher): void {
+function splitGroup(name: string, state: StateStore, erased?: ErasedKeys): void {
   const group = state.get(name) as Group;
   const names = group.members.map(([timeMs, number]) => cursorNameOf(timeMs, number));
   const first = names.findIndex((one) => isCursor(state.get(one)));

@@ -25,7 +25,7 @@ export const OPERATIONS = {
   backfill: 'a backfill',
   /** Replaces a definition's state with that of its backfill. */
   switch: 'a backfill',
-  /** Rewrites one pipeline's data of an earlier release. */
+  /** Rewrites one pipeline's stored data into today's form. */
   conversion: 'a conversion',
   dryRun: 'a dry run',
   /** Anything short that needs the set of pipelines to stay as it is, such as the handover of a generator. */

@@ -9,7 +9,7 @@
  */
 
 import type { StateStore } from 'threadkeeper/plugin';
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { ErasedKeys } from '../../../../core/events/operators/shared-entries.ts';
 import type { CacheKind } from '../../../../core/events/operators/state-store.ts';
 import {
   byTimeAndPlace,
@@ -124,7 +124,7 @@ export class GroupedValues<Payload> implements JoinValues<Payload> {
 }
 
 /** See `SplitEntry`. */
-export function splitGroup(name: string, state: StateStore, erased?: KeyMatcher): void {
+export function splitGroup(name: string, state: StateStore, erased?: ErasedKeys): void {
   if (erased !== undefined) return eraseInGroup(state, name, erased);
   const singles = new SingleValues({ goesAlone: () => false, repeatsPlaces: false });
   for (const member of takeGroup(state, name)) singles.put(state, member);

@@ -12,7 +12,7 @@
  */
 
 import { ringHash, type StateStore } from 'threadkeeper/plugin';
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { ErasedKeys } from '../../../../core/events/operators/shared-entries.ts';
 import { SHARED, type SharedValue } from '../../../../core/events/operators/shared-entries.ts';
 import { TimeIndex } from '../../../../core/events/operators/time-index.ts';
 import type { Waiting } from '../../../operators/shared/join-values.ts';
@@ -110,7 +110,7 @@ export function takeGroup(state: StateStore, name: string): readonly Member[] {
 }
 
 /** Writes the group again, without the values of these keys. */
-export function eraseInGroup(state: StateStore, name: string, erased: KeyMatcher): void {
+export function eraseInGroup(state: StateStore, name: string, erased: ErasedKeys): void {
   const members = takeGroup(state, name).filter(({ key }) => !erased.has(key));
   if (members.length === 0) return;
   const number = Number(name.slice(SHARED.length));
