@@ -52,7 +52,6 @@ import { heldWithoutPosition } from './lost-position.ts';
 import { type KeyServices, makeStore, requireStore, showKeys } from './make-keys.ts';
 import { peersOf, type RequestServices, repliesOf } from './make-requests.ts';
 import { checkMergedTopics, growthOf, makeStreamRunner, runMerge, type StreamServices } from './make-streams.ts';
-import { needsChangeLog } from './open-topics.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
 import { type BaseServices, contextOf, logsFor, ownTopic, writerOf } from './services.ts';
@@ -164,7 +163,7 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
 function subscribe(checked: CheckedPipeline, topic: Topic, services: PipelineServices): CompleteSubscription {
   const { config } = checked;
   const subscription = topic.propagator.subscribe(config.storedName);
-  const isStateful = hasKeyState(checked) || needsChangeLog(checked, services);
+  const isStateful = hasKeyState(checked) || checked.operators.some(({ recipe }) => recipe.stateless !== true);
   // On the event log, the state and the offsets are in one data directory.
   if (!isStateful || topic.propagator.external?.listing === undefined) return subscription;
   const findState = () =>

@@ -121,32 +121,7 @@ t('an event that is delayed behind a stopped one counts once after a restart', a
   assert.is(await totalOf(await deploy()), 104);
 });
 
-t('the backlog of a stored copy counts once, before the inputs, and the copy is then deleted', async () => {
-  refused = 3;
-  let running = await deploy({ plugins: [watching], pipelines: STOPS });
-  await running.publish(numbers, values(1, 2, 3, 4, 5));
-  await untilStopped(running);
-  assert.ok(hasCopy());
-  assert.match(lines.join('\n'), 'because plugin watching gets those events in its hook generated');
-
-  running = await deploy({ pipelines: STOPS });
-  await running.publish('more', values(10));
-  await untilStopped(running);
-  assert.ok(hasCopy());
-
-  refused = null;
-  running = await deploy();
-  assert.is(await totalOf(running), 25);
-  assert.not(hasCopy());
-  assert.equal(
-    [...attributes].filter((name) => name.startsWith('stream')),
-    [],
-  );
-  assert.is(await totalOf(await deploy()), 25);
-});
-
-t('the log says that a later tap of generated misses the inputs, and names a hook that gets them', async () => {
-  const told = () => lines.filter((line) => line.includes('does not get them in its hook generated'));
+t('a tap of generated causes no copy, and a tap of handling gets the inputs', async () => {
   const handled: unknown[] = [];
   const following = definePlugin({
     name: 'following',
@@ -155,15 +130,10 @@ t('the log says that a later tap of generated misses the inputs, and names a hoo
         if (pipeline === 'totals') handled.push(...events.map(({ data }) => data));
       }),
   });
-  await (await deploy()).publish(numbers, values(1));
-  assert.is(await totalOf(await deploy()), 1);
-  assert.equal(told(), []);
-
   const running = await deploy({ plugins: [watching, following] });
   await running.publish(numbers, values(2));
-  assert.is(await totalOf(running), 3);
-  assert.is(told().length, 1);
-  assert.match(told().join(), /pipeline totals .* plugin watching .* hook handling/);
+  assert.is(await totalOf(running), 2);
+  assert.not(hasCopy());
   assert.equal(handled, [2]);
 });
 

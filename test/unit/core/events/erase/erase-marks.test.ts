@@ -44,4 +44,17 @@ t('the hashes stay until the owner of every partition has removed its end', () =
   assert.ok(marks.isEmpty);
 });
 
+t("those of an earlier release cover the backlog in each partition of a definition's stored copy", () => {
+  const covers = ([partition, offset]: readonly number[]) =>
+    newMarks().cover(unchecked({ key: 'acme/1', partition: 0, origin: { topicId: 'copy', partition, offset } }));
+  assert.equal(
+    [
+      [1, 9],
+      [1, 10],
+      [2, 0],
+    ].map(covers),
+    [true, false, false],
+  );
+});
+
 t.run();

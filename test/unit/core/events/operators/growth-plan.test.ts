@@ -127,7 +127,10 @@ t('each partition gets the series of panes of each other one once', async () => 
 });
 
 t('the highest watermark counts, so a closed window does not open again in any partition', async () => {
-  const partitions = await new Partitions({ use: 'window', options: { tumbling: { sizeMs: 10_000 } } }).open(2);
+  const partitions = await new Partitions({
+    use: 'window',
+    options: { tumbling: { sizeMs: 10_000 }, aggregates: { count: { by: 'count' } } },
+  }).open(2);
   const at = (seconds: number, keys: readonly string[]) =>
     keys.map((partitionkey) => ({ type: 't', partitionkey, time: second(seconds) }));
   const ahead = KEYS.filter((key) => partitionOfKey(key, 2) === 1);
@@ -221,6 +224,21 @@ t('while windows pass a change of their options, a topic grows only to a multipl
   partitions.feed(events.slice(50));
   assert.match(String(partitions.refusal(3)), 'Grow to a multiple of 2 partitions, such as 4');
   assert.is(partitions.refusal(4), null);
+});
+
+t('partitions that an upgrade joins into one keep the lower watermark, so a backlog of one is not late', async () => {
+  const joined = await new Partitions({
+    use: 'window',
+    options: { tumbling: { sizeMs: 10_000 }, aggregates: { count: { by: 'count' } } },
+  }).open(2);
+  const [ahead = '', behind = ''] = [0, 1].map((at) => KEYS.find((key) => partitionOfKey(key, 2) === at));
+  const event = (partitionkey: string, at: number) => ({ type: 't', partitionkey, time: second(at) });
+  joined.feed([event(ahead, 100), event(behind, 1)]);
+  const tables = joined.benches.map(({ state }) => state);
+  for (const partition of [0, 1]) Array.from(movesOutOf(partition, joined.placed, tables, { from: 2, to: 1 }));
+  (await joined.open(1)).feed([event(behind, 2), event(ahead, 101)]);
+  assert.equal(joined.results.length, 1);
+  assert.match(joined.results.join(), '"count":2');
 });
 
 t.run();
