@@ -120,9 +120,13 @@ export function testPositions(t: ReturnType<typeof suite>, brokers: string): voi
     await (await startApp('second', [plain, balance])).stop();
 
     const second = await startApp('second', [plain, balance]);
-    const { findings = [] } = await second.status();
-    const held = findings.filter((one) => JSON.stringify(one).includes('it is held: it has state, but neither'));
-    assert.equal(held.map(({ pipeline }) => pipeline).sort(), ['balance', 'plain']);
+    // A start does not wait for the look at the state topic.
+    const held = async () => {
+      const { findings = [] } = await second.status();
+      const own = findings.filter((one) => JSON.stringify(one).includes('it is held: it has state, but neither'));
+      return own.map(({ pipeline }) => pipeline).sort();
+    };
+    await eventually(async () => (await held()).join() === 'balance,plain', PATIENCE);
     assert.match(lines.join('\n'), `--group ${prefix}balance --topic ${prefix}calls --reset-offsets`);
     await assert.rejects(second.catchUp('balance'), /is held/);
 
