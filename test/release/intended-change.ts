@@ -22,7 +22,9 @@ export interface IntendedChange {
 export interface Correction {
   readonly programs: readonly ProgramName[];
   /** Turns the release's lines for one subject into exactly those of this build. It gets the result of the corrections before it. */
-  correct(lines: Lines, subject: string): Lines;
+  correct?(lines: Lines, subject: string): Lines;
+  /** Lines that this build may add, where the release's trace cannot say how many. */
+  readonly added?: RegExp;
 }
 
 /** These readers may be late in these programs. */

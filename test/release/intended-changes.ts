@@ -5,4 +5,56 @@
 
 import type { IntendedChange } from './intended-change.ts';
 
-export const INTENDED_CHANGES: readonly IntendedChange[] = [];
+export const INTENDED_CHANGES: readonly IntendedChange[] = [
+  {
+    change: 'with the types `JoinedRuntime`',
+    types: [/^(joinRuntime|JoinedRuntime|JoinOptions|Role) in threadkeeper: a removed name$/],
+  },
+  {
+    change: 'one type each: `PluginHost`',
+    types: [
+      /^(FullHost|FullHooks|AttemptHooks|NamedTap) in threadkeeper\/plugin: a removed name$/,
+      /^(Plugin|ConfiguredPlugin|PluginDefinition)\.apply(\(host\)|<>): /,
+      /^(PluginHost\.app|PluginHooks\.(attempt\w+|problem|runEnded)): a new required member$/,
+      'Tap.tap(fn): a wider output',
+    ],
+  },
+  {
+    change: 'deprecated functions are gone',
+    types: [/^(observeTime|watermark) in threadkeeper\/plugin: a removed name$/],
+  },
+  { change: 'such as `addEntryPoint`', types: [/^StateTopic\.(loadOperators|problem): a removed name$/] },
+  { change: 'in favour of `checkOptionNames`', types: ['warnOfUnknownOptions in threadkeeper/plugin: a removed name'] },
+  { change: 'the member `partOf`', types: ['PipelineStatus.partOf: a removed name'] },
+  {
+    change: 'for anything but an app, a runtime or a test topology',
+    types: [/^RunsRuntime\./, /^retryRun\(runtime\)\./],
+  },
+  {
+    change: '`StepCall`, `StepContext` and `JobContext` now have `get` and `log`',
+    types: [
+      /^((Workflow|Run|Full|Live)Context|Runs|WorkflowDefinition|(Workflow|Job)Settings) in threadkeeper\/workflow: a removed name$/,
+      /^(StepCall|StepContext|JobContext|\w+Options\.(undo|onFailure)\(call\))\.(get|log): a new required member$/,
+      /^ContextLog\.(debug|error): a new required member$/,
+      'PluginLog.warn(stack): a wider output',
+      'LiveContext.child(rest): a narrower input',
+    ],
+  },
+  {
+    change: 'A failed job stays until you',
+    behaviour: { programs: ['stored-deeds'], correct: (lines) => lines.map(withoutExpiryOfFailedJob) },
+  },
+  {
+    change: "An event becomes a dead letter if it comes after its run's end",
+    behaviour: {
+      programs: ['workflows', 'handovers'],
+      added: /^dead letter \{"attempts":1,.*"pipeline":"(flow|job)",.*"type":"(a|b|unknown)"\}$/,
+    },
+  },
+];
+
+/** The record of a failed job loses its only timer, and with it the time at its start. */
+function withoutExpiryOfFailedJob(record: string): string {
+  if (!record.includes('\\"phase\\":\\"failed\\"')) return record;
+  return record.replace(/(?<="data":"\[)\d+/, 'null').replace(/\[\[\\"[^"]+",\[\d+,.*?\]\]\]/, '[]');
+}

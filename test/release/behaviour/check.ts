@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { IntendedChange, Verdict } from '../intended-change.ts';
 import { type Comparison, type Difference, describe } from './comparison.ts';
 import type { ProgramName } from './programs.ts';
+import type { Lines } from './trace.ts';
 
 export async function checkProgram(
   comparison: Pick<Comparison, 'differencesIn'>,
@@ -15,7 +16,7 @@ export async function checkProgram(
   try {
     for (const seed of seeds) {
       for (const difference of await comparison.differencesIn({ program, seed })) {
-        const { expected, applied } = correct(difference, entries);
+        const { expected, applied } = expectedFor(difference, entries);
         if (isDeepStrictEqual(expected, difference.after)) used.push(...applied);
         else problems.push(describe({ ...difference, before: expected }).join('\n'));
       }
@@ -27,14 +28,23 @@ export async function checkProgram(
 }
 
 /** One subject may show several changes. */
-function correct({ program, subject, before }: Difference, entries: readonly IntendedChange[]) {
+function expectedFor({ program, subject, before, after }: Difference, entries: readonly IntendedChange[]) {
   const applied: IntendedChange[] = [];
   let expected = before;
   for (const entry of entries) {
     if (!entry.behaviour?.programs.includes(program)) continue;
-    const corrected = entry.behaviour.correct(expected, subject);
+    const { correct = () => expected, added } = entry.behaviour;
+    const known = correct(expected, subject);
+    const corrected = added === undefined ? known : withAdded(known, after, added);
     if (!isDeepStrictEqual(corrected, expected)) applied.push(entry);
     expected = corrected;
   }
   return { expected, applied };
+}
+
+/** Inserts the lines that the change has added, if they match. */
+function withAdded(expected: Lines, after: Lines, added: RegExp): Lines {
+  const lines = [...expected];
+  for (const [at, line] of after.entries()) if (lines[at] !== line && added.test(line)) lines.splice(at, 0, line);
+  return lines;
 }

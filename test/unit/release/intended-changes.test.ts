@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkProgram } from '../../release/behaviour/check.ts';
+import type { Play } from '../../release/behaviour/programs.ts';
 import type { Lines } from '../../release/behaviour/trace.ts';
 import { findMissingSteps, type IntendedChange } from '../../release/intended-change.ts';
 import { INTENDED_CHANGES } from '../../release/intended-changes.ts';
@@ -62,6 +63,18 @@ t("another trace fails unless the entries for its program turn the release's tra
   assert.equal(await check('jobs', ['x', 'y']), { problems: [], used: entries.slice(0, 2) });
   assert.is((await check('jobs', ['x', 'y', 'more'])).problems.length, 1);
   assert.is((await check('handlers', ['x', 'y'])).problems.length, 1);
+});
+
+t('an entry that allows added lines excuses no other line, and no missing one', async () => {
+  const entry: IntendedChange = { change: 'letters', behaviour: { programs: ['jobs'], added: /^letter/ } };
+  const passes = async (after: Lines) => {
+    const difference = { subject: 'key', before: ['run', 'letter 1'], after };
+    const comparison = { differencesIn: async (play: Play) => [{ ...play, ...difference }] };
+    return (await checkProgram(comparison, { program: 'jobs', seeds: [1] }, [entry])).problems.length === 0;
+  };
+  assert.ok(await passes(['run', 'letter 0', 'letter 1', 'letter 1']));
+  assert.not.ok(await passes(['run', 'run', 'letter 1']));
+  assert.not.ok(await passes(['run', 'letter 2']));
 });
 
 t('a delay fails unless an entry names its program and its reader', async () => {

@@ -18,7 +18,8 @@ interface Order {
   readonly tree: Tree;
 }
 
-export async function playWorkflows(scene: Scene): Promise<void> {
+/** @param sends  how often it sends an event, as the weight of that move */
+export async function playWorkflows(scene: Scene, sends = 10): Promise<void> {
   const { dice, trace } = scene;
   const trees = new Dice(scene.seed);
   const root = trees.root(scene.seed % 3);
@@ -44,7 +45,7 @@ export async function playWorkflows(scene: Scene): Promise<void> {
     const cancel = async () => key === 'ada' || (await call('cancel', runs().cancel(key)));
     await scene.move([
       [3, start],
-      [10, () => call('send', runs().send(key, dice.pick(['a', 'b']), move, { id: `sent${dice.below(20)}` }))],
+      [sends, () => call('send', runs().send(key, dice.pick(['a', 'b']), move, { id: `sent${dice.below(20)}` }))],
       [3, () => call('retry', runs().retry(key))],
       [1, cancel],
       [1, () => runs().pause().then(start).then(cancel).then(resume)],
