@@ -107,6 +107,7 @@ const UNPAID = { left: ofType('order'), right: ofType('payment'), withinMs: HOUR
 const OPEN_JOIN = { use: 'join', options: { ...UNPAID, ...IDLE } };
 const DAY = { days: { timezone: 'UTC' } };
 const AT_ITS_START = { use: 'map', options: { time: 'data.start' } };
+const AT_ITS_END = { use: 'map', options: { time: 'data.end' } };
 const COPY = { name: 'copy', topic: 'between', operators: [{ use: 'map' }], to: 'shared' };
 
 const HANDLERS = {
@@ -136,7 +137,7 @@ const HANDLERS = {
 
 const OPERATORS = {
   'live-map': live(operating({ use: 'map' })),
-  'live-window': live(operating({ use: 'window', options: { tumbling: { sizeMs: 500 }, ...IDLE } })),
+  'live-window': live(operating({ use: 'window', options: { tumbling: { sizeMs: 500 }, ...IDLE } }, AT_ITS_END)),
   'open-join': { ...operating(OPEN_JOIN), readers: 'all' },
   'open-join-without-idle': operating({ use: 'join', options: UNPAID }),
   'open-join-behind-a-copy': {

@@ -18,10 +18,11 @@ async function shop(stage: Stage): Promise<void> {
 }
 
 export async function playWindowsOfWindows(stage: Stage): Promise<void> {
+  const seconds = [tumbling(1000), { use: 'map', options: { time: 'data.start' } }];
   const pipelines = [
-    { name: 'seconds', topic: 'orders', operators: [tumbling(1000)], to: resultsOf('seconds') },
+    { name: 'seconds', topic: 'orders', operators: seconds, to: resultsOf('seconds') },
     { name: 'next', topic: resultsOf('seconds'), operators: [tumbling(3000)], to: resultsOf('in-the-next-pipeline') },
-    { name: 'both', topic: 'orders', operators: [tumbling(1000), tumbling(3000)], to: resultsOf('in-one-pipeline') },
+    { name: 'both', topic: 'orders', operators: [...seconds, tumbling(3000)], to: resultsOf('in-one-pipeline') },
   ];
   await stage.start({
     pipelines,
@@ -35,7 +36,7 @@ export async function playMergedJoin(stage: Stage): Promise<void> {
   const join = { left: ofType('order'), right: ofType('payment'), withinMs: 500, unmatched: 'left', ...IDLE };
   const pipelines = [
     { name: 'pairs', topic: 'merged', generator, operators: [{ use: 'join', options: join }], to: resultsOf('pairs') },
-    { name: 'counts', topic: 'merged', operators: [tumbling(1000)], to: resultsOf('counts') },
+    { name: 'counts', topic: 'merged', operators: seconds, to: resultsOf('counts') },
   ];
   await stage.start({ pipelines, topics: { orders: {}, payments: {}, ...topicsOf('pairs', 'counts') } });
   await shop(stage);
