@@ -25,6 +25,7 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
   },
   { change: 'such as `addEntryPoint`', types: [/^StateTopic\.(loadOperators|problem): a removed name$/] },
   { change: 'in favour of `checkOptionNames`', types: ['warnOfUnknownOptions in threadkeeper/plugin: a removed name'] },
+  { change: '`as` also takes an observable', types: ['PluginApp.members(options).as: a wider output'] },
   { change: 'the member `partOf`', types: ['PipelineStatus.partOf: a removed name'] },
   {
     change: 'for anything but an app, a runtime or a test topology',

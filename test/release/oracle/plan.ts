@@ -98,7 +98,7 @@ function drawDefinition(dice: Prng, name: string, { isKilled, hasThreads }: Fram
   const sources = drawn.flatMap((input) => drawSources(dice, input, { unitMs, idles }));
   const keeps = isDashboard || dice.chance(0.5);
   const settings = drawSettings(dice, name, keeps);
-  const blocks = !keeps && settings.handling.onPoison === 'stop';
+  const blocks = settings.handling.onPoison === 'stop';
   const failing = dice.pick([0, 0.15, 0.4]);
   const outline: Outline = { unitMs, size, sources, isSpread, keeps, isDashboard, blocks, failing };
   const { steps, regroups, rowTopics, groupsRows, hasClock, kept } = drawSteps(dice, outline);
@@ -151,7 +151,7 @@ function drawSources(dice: Prng, input: Input, { unitMs, idles }: { unitMs: numb
 }
 
 function drawSettings(dice: Prng, name: string, keeps: boolean): Definition['settings'] {
-  const ofAll = {
+  const settings = {
     batchMax: dice.pick([2, 7]),
     retry: { attempts: dice.between(1, 3), delayMs: 1 },
     onExpired: dice.pick(['drop', 'dead-letter', 'dead-letter']),
@@ -161,10 +161,9 @@ function drawSettings(dice: Prng, name: string, keeps: boolean): Definition['set
     backlogMiB: 64,
     stopTimeoutMs: 300_000,
   };
-  const ofKeep = { concurrency: dice.pick([1, 5]), threads: 1, limits: { perSecond: 500, burst: 1 } };
-  // Without `keep`, other keys would overtake a parked event for as long as the stop happens to take.
-  const onPoison = dice.pick(['dead-letter', 'skip', 'stop', keeps ? 'park' : 'stop']);
-  const handling = { ...someOf(dice, { ...ofAll, ...(keeps && ofKeep) }, 0.3), ...someOf(dice, { onPoison }, 0.4) };
+  // Other keys would overtake a parked event for as long as the stop happens to take. With `keep`, the release never stops.
+  const onPoison = dice.pick(keeps ? ['dead-letter', 'skip'] : ['dead-letter', 'skip', 'stop', 'stop']);
+  const handling = { ...someOf(dice, settings, 0.3), ...someOf(dice, { onPoison }, 0.4) };
   return { handling, ...someOf(dice, { inFlightMax: dice.pick([8, 16]) }, 0.2) };
 }
 

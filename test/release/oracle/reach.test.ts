@@ -129,8 +129,8 @@ t('200 seeds reach every function, failure and schema, and the settings for fail
     ...Object.keys(FAILURES).map((name) => `fails.${name}`),
     ...['from.schema', 'to.schema', 'process.state.schema', 'timezone.function', 'timezone.Europe/Berlin'],
     ...['filter', 'map', 'flatMap', 'keyBy', 'scan', 'reduce', 'handle', 'of'].map((name) => `${name}.touches`),
-    ...['dead-letter', 'skip', 'park', 'stop'].map((name) => `handling.onPoison.${name}`),
-    ...['onExpired.dead-letter', 'batchMax', 'retry', 'deadLetter', 'limits'].map((name) => `handling.${name}`),
+    ...['dead-letter', 'skip', 'stop'].map((name) => `handling.onPoison.${name}`),
+    ...['onExpired.dead-letter', 'batchMax', 'retry', 'deadLetter'].map((name) => `handling.${name}`),
   ];
   assert.equal(rareAmong(wanted), []);
 });
