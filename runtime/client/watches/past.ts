@@ -184,7 +184,7 @@ export class PastHandle extends SessionHandle implements Past {
   ): Promise<AnswerTo<Question['type']>> {
     const call = { operation: OPERATIONS[question.type], path, repetition: 'read', signal: options.signal } as const;
     const answer = await this.run(call, async () => {
-      await this.connected(options);
+      await this.connected({ signal: options.signal });
       return await this.#lookUp(question, path, options);
     });
     if (isAnswerTo(question, answer)) return answer;
