@@ -18,7 +18,7 @@ import {
   type ReadyReport,
   type StartOptions as RuntimeOptions,
 } from '../app/start/start-runtime.ts';
-import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
+import { StandbyThreads } from '../ensemble/replicas.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { isStorageError } from '../kit/files/storage-errors.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../kit/logger.ts';
@@ -148,7 +148,7 @@ function setFirstLogFormat(format: string | undefined): void {
 async function loadForCommands(): Promise<typeof import('./reloads.ts')> {
   const [reloads] = await Promise.all([
     import('./reloads.ts'),
-    import('../ensemble/admin/admin-connection.ts'),
+    import('../ensemble/monitoring.ts'),
     import('../app/api/requests/all-requests.ts'),
     import('../app/api/sockets/owner-socket.ts'),
   ]);

@@ -51,17 +51,8 @@ import { findingsOf } from '../app/services/health/findings.ts';
 import { definitionsAmong, readHandler, withHandlers } from '../app/start/define-app/app-config.ts';
 import type { Seams } from '../events/shared/seams.ts';
 import { parentsOf } from '../events/shared/znodes.ts';
-import { consume } from '../events/topics/consume/consume.ts';
-import type {
-  ConsumeBatch,
-  ConsumeOptions,
-  ConsumeResult,
-  ConsumerOptions,
-  ConsumeWork,
-} from '../events/topics/consume/consumer-options.ts';
-import { checkConsume } from '../events/topics/consume/consumer-options.ts';
-import { OpenConsumers } from '../events/topics/consume/open-consumers.ts';
-import { openBrokerGroups } from '../events/topics/groups/broker-member.ts';
+import type { ConsumeBatch, ConsumeOptions, ConsumeResult, ConsumerOptions, ConsumeWork } from '../events/topics.ts';
+import { checkConsume, consume, OpenConsumers, openBrokerGroups } from '../events/topics.ts';
 import type { Config } from '../pipelines/base/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../pipelines/base/pipeline-status.ts';
 import { checkCall } from '../pipelines/call-options.ts';

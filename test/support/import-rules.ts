@@ -303,6 +303,31 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   { from: 'test/', areas: ['core/', 'runtime/', 'plugins/', 'test/'], packages: 'dependencies', node: true },
 ];
 
+/** The ensemble and the event log. Other code imports only their entry files, which lie directly in `ENTRY_FOLDERS`. */
+const SEALED = [
+  'core/ensemble/',
+  'runtime/ensemble/',
+  'core/events/kafka/',
+  'core/events/log/',
+  ...EVENT_FOLDERS.slice(1).map((folder) => `runtime/events/${folder}/`),
+];
+const ENTRY_FOLDERS = ['core/ensemble/*', 'runtime/ensemble/*', 'runtime/events/*'];
+/** The clients speak their protocols, the event log runs on the replicas, and the build bundles those. */
+const INSIDERS = [
+  ...SEALED,
+  'core/client/',
+  'core/compat/',
+  'runtime/client/',
+  'runtime/events/',
+  'runtime/build/',
+  'test/',
+];
+
+function breaksSeal(from: string, target: string): boolean {
+  const isIn = (path: string, areas: readonly string[]): boolean => areas.some((area) => isWithin(path, area));
+  return isIn(target, SEALED) && !isIn(target, ENTRY_FOLDERS) && !isIn(from, INSIDERS);
+}
+
 /** Why this import is against the rules; undefined where it is not. */
 export function importProblem(
   from: string,
@@ -313,6 +338,7 @@ export function importProblem(
   if (rule === undefined) return `${from} has no rule`;
   const problem = `${from} may not import ${specifier}`;
   if (target !== undefined) {
+    if (breaksSeal(from, target)) return `${problem}: use an entry file of the ensemble or the event log`;
     const layer = layerServedBy(target);
     if (layer !== undefined && [from, ...rule.areas].some((area) => area.startsWith(layer))) return undefined;
     return rule.areas.some((area) => isWithin(target, area)) || isSamePlugin(from, target) ? undefined : problem;

@@ -16,7 +16,7 @@ import {
   type ValuesOf,
   written,
 } from '../../../core/kit/fields.ts';
-import { ENSEMBLE_SETTINGS, type SERVER_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
+import { ENSEMBLE_SETTINGS, type SERVER_SETTINGS } from '../../ensemble/settings.ts';
 import { step } from '../../pipelines/base/config/inline-plugin.ts';
 import {
   type GENERATOR_SETTINGS,

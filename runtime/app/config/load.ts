@@ -13,7 +13,7 @@ import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { written } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
+import { ENSEMBLE_SETTINGS } from '../../ensemble/settings.ts';
 import type { Log } from '../../kit/logger.ts';
 import { type Config, FILL_SECRETS } from '../../pipelines/base/config/pipeline-config.ts';
 import { checkDataPath, type DataPath } from './build-output.ts';

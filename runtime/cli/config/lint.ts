@@ -15,7 +15,7 @@ import { inspectConfig, type LoadedConfig, usablePart } from '../../app/config/l
 import { withPlaceholders } from '../../app/config/variables.ts';
 import { partitionProblems } from '../../app/services/catalog/partition-counts.ts';
 import { type CommandOptions, commandOptions } from '../../app/start/define-app/app-config.ts';
-import { readSecurity } from '../../ensemble/security/read-security.ts';
+import { readSecurity } from '../../ensemble/settings.ts';
 import { systemClock } from '../../events/shared/seams.ts';
 import { type Finding, lintPipelines, problemFinding } from '../../pipelines/base/config/lint.ts';
 import { ExitCode } from '../base/exit-code.ts';

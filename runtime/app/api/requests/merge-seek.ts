@@ -1,7 +1,7 @@
 /** `events offsets` and `events seek` for a definition that merges. It has no group, and its topic only stands for its inputs. */
 
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
-import type { GroupSummary } from '../../../events/topics/admin/summaries.ts';
+import type { GroupSummary } from '../../../events/topics.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { InputsTopic } from '../../../pipelines/streams/inputs/inputs-topic.ts';
 

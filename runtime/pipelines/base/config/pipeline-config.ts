@@ -33,7 +33,7 @@ import {
   type Written,
   written,
 } from '../../../../core/kit/fields.ts';
-import type { EnsembleConfig, ServerConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import type { EnsembleConfig, ServerConfig } from '../../../ensemble/settings.ts';
 import type { FillSecrets } from '../plugins/check-options.ts';
 import type { TopicSchemaConfig } from '../schemas/schema-settings.ts';
 import { handlerUse, type StepConfig, step, stepUse } from './inline-plugin.ts';
