@@ -25,12 +25,19 @@ export function offsetInCopy({ offsets }: InputPosition, partition: number): num
   return offsets[0] === PAST_ALL ? PAST_ALL : (offsets[partition] ?? 0);
 }
 
-/** What the mark of a cancel or an erase covers. @param ends  an old mark has only these, in the copy */
+/** What the mark of a cancel or an erase covers. @param ends  by partition. An old mark has only these, in the copy */
 export function inputEndsOf(
   mark: { readonly topic: string; readonly inputs?: readonly InputPosition[] | undefined },
-  ends: readonly number[],
+  ends: Readonly<Record<number, number>>,
 ): readonly InputPosition[] {
-  return mark.inputs ?? [placeInCopy(mark.topic, ends)];
+  if (mark.inputs !== undefined) return mark.inputs;
+  const length = Math.max(0, ...Object.keys(ends).map(Number)) + 1;
+  return [
+    placeInCopy(
+      mark.topic,
+      Array.from({ length }, (_, partition) => ends[partition] ?? 0),
+    ),
+  ];
 }
 
 /** Null unless the event is such a copy. */

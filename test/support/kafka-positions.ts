@@ -87,7 +87,7 @@ export function testPositions(t: ReturnType<typeof suite>, brokers: string): voi
     const { Consumer } = await import('@platformatic/kafka');
     const options = { clientId: 'other', groupId: `${prefix}bill`, bootstrapBrokers: [brokers] };
     const consumer = new Consumer({ ...options, groupProtocol: 'consumer' });
-    closers.push(() => consumer.close(true));
+    closers.push(async () => await consumer.close(true));
     const records = await consumer.consume({ topics: [topic], mode: 'earliest', autocommit: false, maxWaitTime: 300 });
     let got = 0;
     records.on('data', () => (got += 1)).on('error', () => {}); // its close

@@ -133,7 +133,7 @@ function idIn(name: string): string {
 }
 
 function endsOf(mark: ErasedEnd): InputEnds {
-  return inputEndsOf(mark, [...Array<number>(mark.partition).fill(0), mark.end]);
+  return inputEndsOf(mark, { [mark.partition]: mark.end });
 }
 
 function isBefore(mark: ErasedEnd, delivery: Delivery): boolean {

@@ -27,7 +27,7 @@ function makeLock() {
 /** Begins the second while the first is under way, and returns what becomes of it. */
 async function play(first: Operation | Unfinished, second: Operation): Promise<Verdict> {
   const { lock, unfinished } = makeLock();
-  let seen: Verdict | null = null;
+  let seen = null as Verdict | null;
   let release = (): void => {};
   if (first === 'held') lock.hold('they are moving');
   else if (first === 'unreprocessed' || first === 'conversion') unfinished.push({ kind: first, pipeline: 'a' });
