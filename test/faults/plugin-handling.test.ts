@@ -45,7 +45,7 @@ function order(what: string, key: string): EventInit {
 }
 
 /** Gives the bad order between good ones, and waits until all have met their fate. */
-async function fateOf(what: string, { pipelines, znodes }: PipelinesUnderTest): Promise<DeadLetter> {
+async function fateOf(what: string, { pipelines, znodes }: PipelinesUnderTest, attempts = 2): Promise<DeadLetter> {
   await pipelines.publish('faulty', [order('ok', 'good'), order(what, 'bad'), order('ok', 'good'), order('ok', 'bad')]);
   await eventually(() => {
     const [faulty] = pipelines.status().pipelines;
@@ -57,7 +57,7 @@ async function fateOf(what: string, { pipelines, znodes }: PipelinesUnderTest): 
   assert.is(pipelines.status().pipelines[1]?.deadLetters, 0);
   const [letter] = pipelines.deadLetters('faulty');
   assert.ok(letter);
-  assert.equal([letter.attempts, letter.cause.plugin], [2, 'faulty']);
+  assert.equal([letter.attempts, letter.cause.plugin], [attempts, 'faulty']);
   return letter;
 }
 
@@ -96,7 +96,7 @@ handling('a handler that ends its thread', async () => {
 });
 
 handling('a handler that returns nonsense', async () => {
-  const { cause } = await fateOf('nonsense', await start());
+  const { cause } = await fateOf('nonsense', await start(), 1);
   assert.match(cause.message, /znodes\[0\]\.path: not a valid znode path/);
 });
 

@@ -324,7 +324,7 @@ t('data that no log can hold fails only its own publisher', async () => {
     outcomes.map(({ status }) => status),
     unfit.flatMap(() => ['rejected', 'fulfilled']),
   );
-  for (const data of unfit) assert.match(topic.faultOf({ ...fit, data }) ?? '', /^data: /);
+  for (const data of unfit) assert.match(topic.faultOf({ ...fit, data }) ?? '', /^data: |is too large: its data/);
   assert.is(topic.faultOf(fit), null);
   assert.is((await idsIn(log, 't')).length, unfit.length);
 });

@@ -117,7 +117,7 @@ t('a second subscriber gets an error that names share', async () => {
 t('a wrong option throws at once, and an unknown topic is logged', async () => {
   for (const [options, message] of [
     [{}, /expected options such as/],
-    [{ group: 'g', ack: 'manual' }, /no option ack/],
+    [{ group: 'g', ack: 'manual' }, /no option "ack"/],
     [{ group: 'g', concurrency: 0 }, /concurrency: expected a whole number from 1/],
     [{ group: 'g', batch: 500 }, /batch.max: expected/],
     [{ group: 'g', batch: { max: 500 } }, /batch.ms: expected/],
