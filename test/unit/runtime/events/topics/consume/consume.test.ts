@@ -119,7 +119,7 @@ t('a wrong option throws at once, and an unknown topic is logged', async () => {
     [{}, /expected options such as/],
     [{ group: 'g', ack: 'manual' }, /no option "ack"/],
     [{ group: 'g', concurrency: 0 }, /concurrency: expected a whole number from 1/],
-    [{ group: 'g', batch: 500 }, /batch.max: expected/],
+    [{ group: 'g', batch: 500 }, /batch of consume needs an object/],
     [{ group: 'g', batch: { max: 500 } }, /batch.ms: expected/],
   ] as const)
     assert.throws(() => shop.consume('orders', JSON.parse(JSON.stringify(options)), slow), message);
