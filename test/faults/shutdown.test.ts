@@ -97,9 +97,11 @@ t('SIGTERM to `npm start` reaches the ensemble, which drains; npm ends with 0 be
   }
 });
 
-t('SIGTERM drains the pipelines: what was generated is handled, and shows after the next start', async () => {
+t('SIGTERM drains the topics in memory: what was generated is handled, and shows after the next start', async () => {
   const total = 300;
   const config = {
+    // A durable topic keeps its backlog for the next start.
+    propagator: 'memory',
     pipelines: [
       {
         name: 'burst',
