@@ -259,6 +259,13 @@ t('a paused pipeline stores a cancel, which follows the events before it', async
   await naps.result('paused/2');
 });
 
+t('send refuses an event for a run that has ended, and stores nothing', async () => {
+  const { exitCode, stderr } = await type('runs send naps --key paused/2 --type up');
+  assert.match(stderr, 'nothing was sent, because the run of key "paused/2" is done');
+  await app.catchUp('naps');
+  assert.equal([exitCode, await app.deadLetters('naps')], [1, []]);
+});
+
 t('a cancel of more runs than one request names is one decision, which a pause stores', async () => {
   const mails = runsOf(app, mail);
   const keys = Array.from({ length: 220 }, (_, at) => `many/${at % 2}/${at}`);
