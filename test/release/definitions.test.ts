@@ -52,13 +52,14 @@ t('a worker that was frozen during the conversion counts nothing when it wakes u
     (await shop.status()).pipelines.pipelines.find(({ name }) => name === 'totals');
   const isBack = async () => (await upgraded.status()).findings?.some(({ code }) => code === 'old-release');
   await eventually(async () => (await isBack()) && (await totalsIn(upgraded))?.partitions?.own === 1, PATIENCE);
+  const handledByOld = (await totalsIn(old))?.handled;
   // Each has one of the two partitions, and the events of both come together.
   for (let round = 0; round < 3; round += 1) {
     const before = (await totalsIn(upgraded))?.handled ?? 0;
     await sales.send(upgraded);
     await eventually(async () => ((await totalsIn(upgraded))?.handled ?? 0) > before, PATIENCE);
   }
-  assert.is((await totalsIn(old))?.partitions?.own, 0);
+  assert.is((await totalsIn(old))?.handled, handledByOld);
   await old.stop();
   await sales.check(upgraded);
   await assert.rejects(started('old', optionsOf('back')), REFUSAL);

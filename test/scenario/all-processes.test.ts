@@ -8,6 +8,7 @@ import { defineHandler } from '../../core/hooks/define.ts';
 import type { Dashboard } from '../../runtime/app/api/page-server/dashboard.ts';
 import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
 import { ownFacts, PROCESSES_PATH } from '../../runtime/app/services/health/process-facts.ts';
+import { openInbox } from '../../runtime/app/services/processes/process-calls.ts';
 import { Sealer } from '../../runtime/app/services/processes/sealing.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
@@ -95,6 +96,7 @@ async function api<Answer>(app: App, name: string, params = {}): Promise<Answer>
 /** A process that has its session, and never responds. */
 async function addSilent(publicKey?: string) {
   const client = server.client();
+  await openInbox(client, 'mute');
   await client.create(`${PROCESSES_PATH}/mute`, JSON.stringify(ownFacts('mute', publicKey)), { mode: 'ephemeral' });
   return client;
 }
