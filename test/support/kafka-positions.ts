@@ -33,7 +33,7 @@ type Handlers = NonNullable<NonNullable<Parameters<typeof defineApp>[0]>['handle
 export function testPositions(t: ReturnType<typeof suite>, brokers: string): void {
   const directory = makeTemporaryDirectory('kafka-positions');
   const admin = new Kafka({ brokers: [brokers], logLevel: logLevel.NOTHING, connectionTimeout: 30_000 }).admin();
-  const closers: (() => Promise<unknown>)[] = [];
+  const closers: (() => unknown)[] = [];
   const lines: string[] = [];
   let [tests, prefix] = [0, ''];
 
