@@ -97,7 +97,7 @@ t('a prefix may have more keys than one round, and what could erase too much is 
     Array.from({ length: count }, (_, n) => of(`acme/${n}`, 'add')),
   );
   const misplaced = { prefix: 'acme/', dryRun: true };
-  await assert.rejects(topology.erase(misplaced), /found dryRun: options go in the second argument/);
+  await assert.rejects(topology.erase(misplaced), /has no option "dryRun": use prefix/);
   await assert.rejects(topology.erase('ada', misplaced), /keys or a prefix, not both/);
   await assert.rejects(topology.erase({ prefix: '' }), /would erase every key/);
   await assert.rejects(topology.erase({ prefix: '😀'.slice(0, 1) }), /whole characters/);
