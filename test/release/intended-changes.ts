@@ -46,9 +46,14 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     behaviour: { programs: ['stored-deeds'], correct: (lines) => lines.map(withoutExpiryOfFailedJob) },
   },
   {
+    change: 'A failed run is final',
+    behaviour: { programs: ['stored-workflows'], correct: (lines) => lines.map(withoutOldRules) },
+  },
+  {
     change: "An event becomes a dead letter if it comes after its run's end",
     behaviour: {
       programs: ['workflows', 'handovers'],
+      correct: (lines, subject) => (subject.endsWith(', handled') ? lines.filter((type) => type !== 'unknown') : lines),
       added: /^dead letter \{"attempts":1,.*"pipeline":"(flow|job)",.*"type":"(a|b|unknown)"\}$/,
     },
   },
@@ -58,4 +63,11 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
 function withoutExpiryOfFailedJob(record: string): string {
   if (!record.includes('\\"phase\\":\\"failed\\"')) return record;
   return record.replace(/(?<="data":"\[)\d+/, 'null').replace(/\[\[\\"[^"]+",\[\d+,.*?\]\]\]/, '[]');
+}
+
+/** A failure no longer says which rules it follows, and a retry of a selection leaves failed runs out. */
+function withoutOldRules(record: string): string {
+  return record
+    .replaceAll(',\\"rejectsCallers\\":false', '')
+    .replace('{\\"status\\":\\"running\\"},{\\"status\\":\\"failed\\"}]', '{\\"status\\":\\"running\\"}]');
 }
