@@ -44,6 +44,7 @@ import {
   type ResultOf,
 } from '../app/calls/operations/table.ts';
 import { ZnodeHost } from '../app/calls/operations/znode-host.ts';
+import { SECTIONS } from '../app/config/configuration.ts';
 import { withDefinitions } from '../app/config/definitions.ts';
 import { withoutSettings } from '../app/config/environment.ts';
 import { loadConfig } from '../app/config/load.ts';
@@ -116,10 +117,11 @@ export interface TestTopologyOptions {
   readonly realWaitMs?: number | undefined;
 }
 
-const OPTIONS =
-  'plugins handlers propagator topics pipelines schemas limiters timeline env seed directory frameMs clock znodes eventsMax realWaitMs'.split(
-    ' ',
-  );
+/** You may pass your rc file as it is, so every section is an option. */
+const OPTIONS = [
+  ...Object.keys(SECTIONS),
+  ...'handlers env seed directory frameMs clock eventsMax realWaitMs'.split(' '),
+];
 
 /**
  * Starts pipelines for a test. Resolves once they are idle, without advancing the clock.
