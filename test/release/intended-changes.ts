@@ -65,9 +65,7 @@ function withoutExpiryOfFailedJob(record: string): string {
   return record.replace(/(?<="data":"\[)\d+/, 'null').replace(/\[\[\\"[^"]+",\[\d+,.*?\]\]\]/, '[]');
 }
 
-/** A failure no longer says which rules it follows, and a retry of a selection leaves failed runs out. */
+/** A failure no longer says which rules it follows. */
 function withoutOldRules(record: string): string {
-  return record
-    .replaceAll(',\\"rejectsCallers\\":false', '')
-    .replace('{\\"status\\":\\"running\\"},{\\"status\\":\\"failed\\"}]', '{\\"status\\":\\"running\\"}]');
+  return record.replaceAll(',\\"rejectsCallers\\":false', '');
 }

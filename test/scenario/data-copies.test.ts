@@ -130,7 +130,7 @@ t('an app copies the data of each call in each role, before its start and after 
   }
   const guest = await joinRuntime({ config: { ensemble }, env: {}, pipelines: false, log() {} });
   await assertCopies('guest', opened(guest), APP_CALLS);
-  await assertCopies('client', opened(await connectRuntime(remote.url, remote)), APP_CALLS);
+  await assertCopies('client', opened(await connectRuntime(remote.url, { password: remote.password })), APP_CALLS);
 });
 
 t('bytes in a request, a reply and a state are refused, also from another process', async () => {

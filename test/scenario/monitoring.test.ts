@@ -173,7 +173,7 @@ t.before(async () => {
     return isWhole;
   });
   const [adminPort = 0] = await findFreePorts(1);
-  const connect = `127.0.0.1:${replicas[0]?.clientPort}`;
+  const connect = `127.0.0.1:${replicas[0]?.clientPort}/other`;
   runtimes.push(await start({ config: { ensemble: { connect, adminPort } }, log }));
   samples.push(...(await scrape(adminPort)));
   samples.push(...samplesOfTrouble(runtime));

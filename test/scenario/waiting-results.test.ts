@@ -157,7 +157,7 @@ for (const by of ['an event', 'advanceTime'] as const) {
 /** @returns a function that closes a window with the keys a and b, lets that much time pass, and counts */
 async function onVirtualClock(unavailableMs: number) {
   const topics = { in: { partitions: 1 }, out: {} };
-  const topology = await testTopology(unchecked({ ...chainOf(WINDOW, { unavailableMs }), topics, log() {} }));
+  const topology = await testTopology(unchecked({ ...chainOf(WINDOW, { unavailableMs }), topics }));
   end = () => topology.close();
   let seconds = 0;
   return async (ms: number) => {

@@ -25,7 +25,12 @@ export const PROGRAMS = {
   'stored-jobs': { play: storedBy(playJobs), seeds: 2, isInRealTime: false },
   'stored-deeds': { play: storedBy(playDeeds), seeds: 1, isInRealTime: false },
   // Without events, because an unread one is now a dead letter. That takes an id, which changes all later ones.
-  'stored-workflows': { play: storedBy((scene) => playWorkflows(scene, 0)), seeds: 2, isInRealTime: false },
+  // Without a retry of all runs, because that no longer writes the failed ones.
+  'stored-workflows': {
+    play: storedBy((scene) => playWorkflows(scene, { sends: 0, ending: ['cancel'] })),
+    seeds: 2,
+    isInRealTime: false,
+  },
   operators: { play: playOperators, seeds: 6, isInRealTime: false },
   merges: { play: playMerges, seeds: 4, isInRealTime: false },
   rankings: { play: playRankings, seeds: 2, isInRealTime: false },

@@ -36,7 +36,7 @@ export async function playMergedJoin(stage: Stage): Promise<void> {
   const join = { left: ofType('order'), right: ofType('payment'), withinMs: 500, unmatched: 'left', ...IDLE };
   const pipelines = [
     { name: 'pairs', topic: 'merged', generator, operators: [{ use: 'join', options: join }], to: resultsOf('pairs') },
-    { name: 'counts', topic: 'merged', operators: seconds, to: resultsOf('counts') },
+    { name: 'counts', topic: 'merged', operators: [tumbling(1000)], to: resultsOf('counts') },
   ];
   await stage.start({ pipelines, topics: { orders: {}, payments: {}, ...topicsOf('pairs', 'counts') } });
   await shop(stage);

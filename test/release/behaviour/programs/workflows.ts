@@ -18,8 +18,16 @@ interface Order {
   readonly tree: Tree;
 }
 
-/** @param sends  how often it sends an event, as the weight of that move */
-export async function playWorkflows(scene: Scene, sends = 10): Promise<void> {
+interface Moves {
+  /** How often it sends an event, as the weight of that move. */
+  readonly sends: number;
+  /** What it does with all runs at its end. */
+  readonly ending: readonly ('retry' | 'cancel')[];
+}
+
+const ALL_MOVES: Moves = { sends: 10, ending: ['retry', 'retry', 'cancel'] };
+
+export async function playWorkflows(scene: Scene, { sends, ending } = ALL_MOVES): Promise<void> {
   const { dice, trace } = scene;
   const trees = new Dice(scene.seed);
   const root = trees.root(scene.seed % 3);
@@ -64,7 +72,7 @@ export async function playWorkflows(scene: Scene, sends = 10): Promise<void> {
     await passTime(dice.pick([1000, 3000]));
   }
   await deploy(root);
-  for (const command of ['retry', 'retry', 'cancel'] as const) {
+  for (const command of ending) {
     await trace.noteOutcome('flow', command, command === 'retry' ? runs().retry({}) : runs().cancel({}));
     await passTime(60_000);
   }

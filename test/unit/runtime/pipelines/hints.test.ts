@@ -80,15 +80,16 @@ t('status counts the duplicates that a handler emits too, and a topic without a 
 
 const linesWith = (text: RegExp): number => topology.lines.filter((line) => text.test(line)).length;
 
-t('a delay, and a priority without priorities, get one hint each', async () => {
+t('a priority without priorities gets one hint, and a delay is refused with its remedy', async () => {
   const pipelines = [true, false].map((priorities) => {
     const name = priorities ? 'ranked' : 'plain';
     return { name, topic: name, handler: { use: () => {}, priorities } };
   });
   topology = await testTopology({ propagator: 'log', pipelines });
   await topology.publish('ranked', { type: 'job', priority: 1 });
-  for (const delay of [5, 6]) await topology.publish('plain', { type: 'job', priority: 1, delay });
-  assert.equal([/ranked has/, /plain has a priority/, /delay.*set notbefore/].map(linesWith), [0, 1, 1]);
+  for (const data of [5, 6]) await topology.publish('plain', { type: 'job', priority: 1, data });
+  assert.equal([/ranked has/, /plain has a priority/].map(linesWith), [0, 1]);
+  await assert.rejects(topology.publish('plain', { type: 'job', delay: 5 }), /delay: .*set notbefore/);
   await assert.rejects(topology.publish('plain', { type: 'job', delayMs: 5 }), /delayMs: .*set notbefore/);
 });
 
@@ -100,8 +101,8 @@ t('a wrong argument of a local call is named: in its error, or once in the log i
   assert.equal([await call('stateOf', 'a', '42'), linesWith(/wrong argument/)], [1, 0]);
   assert.equal([await call('stateOf', 'a', 42), await call('stateOf', 'a', 43)], [1, undefined]);
   assert.is(await call('stateOf', 'a', 42n), 1);
-  await call('redrive', 'a', { key: '42' });
-  assert.equal([/stateOf .* argument key: .*found 4/, /redrive .* argument key/].map(linesWith), [1, 1]);
+  assert.is(linesWith(/stateOf .* argument key: .*found 4/), 1);
+  await assert.rejects(call('redrive', 'a', { key: '42' }), /redrive has no option "key"/);
   await assert.rejects(call('stateOf', handler, '42'), /wrong argument pipeline: expected a non-empty string/);
   await assert.rejects(call('cancel', 'a'), /expected the key/);
   await assert.rejects(call('countStates', 'a'), /wrong argument by/);

@@ -36,7 +36,8 @@ for (const [where, byMs] of SET) {
   for (const [use, options] of [
     ['interval', { everyMs: 1000 }],
     ['load', { perSecond: 1 }],
-    ['cron', { schedule: '* * * * * *' }],
+    // By default, it also fires the latest run that the clock has jumped over.
+    ['cron', { schedule: '* * * * * *', catchUp: 0 }],
   ] as const) {
     t(`with the clock set ${where}, ${use} keeps its pace`, async () => {
       const running = await start({ name: 'p', topic: 'made', generator: { use, options } });
