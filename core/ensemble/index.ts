@@ -7,6 +7,5 @@ export { readConnectResponse } from './jute/connect.ts';
 export { FrameDecoder } from './jute/frame.ts';
 export type { Stat } from './jute/stat.ts';
 export { LogScanner } from './jute/txn-log.ts';
-export { RUNTIME_IDENTITY } from './server/access/auth-policy.ts';
 export { type DataTree, NO_ROW, type Row } from './tree/data-tree.ts';
 export { quorumSize } from './zab/quorum.ts';

@@ -29,7 +29,7 @@ import { placesOf } from '../app/data/directory/data-directories.ts';
 import { backupProblem, unfinishedStep } from '../app/data/directory/folder.ts';
 import { holdsSockets } from '../app/data/directory/join-folder.ts';
 import { adjustFor, commandOptions } from '../app/start/define-app/app-config.ts';
-import { checkDataDirectory, type DataDirectorySpec, readSessionSecret } from '../ensemble/files.ts';
+import { checkDataDirectory, type DataDirectorySpec, readSessionSecret } from '../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../ensemble/settings.ts';
 import { allPorts } from '../ensemble/settings.ts';
 import { preciseMs, wallMs } from '../kit/clock.ts';

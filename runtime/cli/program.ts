@@ -3,8 +3,8 @@
 import { Command, CommanderError, Help, InvalidArgumentError, Option } from 'commander';
 import { messageOf } from '../../core/kit/errors.ts';
 import { parseJson } from '../../core/kit/json-text.ts';
-import { SERVER_ID_MAX } from '../ensemble/files.ts';
-import type { StandbyThreads } from '../ensemble/replicas.ts';
+import { SERVER_ID_MAX } from '../ensemble/replicas.ts';
+import type { StandbyThreads } from '../ensemble/standby.ts';
 import { readVersion } from '../kit/package-version.ts';
 import { askingCommand, completeClientPort, type RunCommand, withProcessOptions } from './base/client-port.ts';
 import { ExitCode } from './base/exit-code.ts';

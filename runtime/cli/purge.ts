@@ -7,13 +7,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { NamedFile } from '../ensemble/files.ts';
-import {
-  CompressionError,
-  type HistoryDirectories,
-  purge,
-  readSnapshot,
-  VERSION_DIRECTORY,
-} from '../ensemble/files.ts';
+import { CompressionError, purge, readSnapshot } from '../ensemble/files.ts';
+import { type HistoryDirectories, VERSION_DIRECTORY } from '../ensemble/replicas.ts';
 import { nodeFileSystem } from '../kit/files/file-system.ts';
 import { ExitCode } from './base/exit-code.ts';
 import { explainNoChange } from './base/printing.ts';

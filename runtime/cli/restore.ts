@@ -14,7 +14,7 @@ import { download } from '../app/data/continuous-backup/restore.ts';
 import { BackupError, PARTIAL_FOLDER } from '../app/data/directory/folder.ts';
 import { whatIsUndone } from '../app/data/directory/last-restore.ts';
 import { commandOptions } from '../app/start/define-app/app-config.ts';
-import { makePrivateDirectory } from '../ensemble/files.ts';
+import { makePrivateDirectory } from '../ensemble/replicas.ts';
 import type { BackupSettings } from '../ensemble/settings.ts';
 import { wallMs } from '../kit/clock.ts';
 import { lockDirectory } from '../kit/files/directory-lock.ts';

@@ -5,8 +5,8 @@
  */
 
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { quorumSize } from '../../core/ensemble/index.ts';
-import { StandbyThreads } from '../ensemble/replicas.ts';
+import { quorumSize } from '../ensemble/settings.ts';
+import { StandbyThreads } from '../ensemble/standby.ts';
 import { readStartArguments } from './base/start-arguments.ts';
 
 const REPLICAS_BY_DEFAULT = 3;

@@ -18,7 +18,8 @@ import {
   type ReadyReport,
   type StartOptions as RuntimeOptions,
 } from '../app/start/start-runtime.ts';
-import { StandbyThreads } from '../ensemble/replicas.ts';
+import { loadAdminConnection } from '../ensemble/replicas.ts';
+import { StandbyThreads } from '../ensemble/standby.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { isStorageError } from '../kit/files/storage-errors.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../kit/logger.ts';
@@ -148,7 +149,7 @@ function setFirstLogFormat(format: string | undefined): void {
 async function loadForCommands(): Promise<typeof import('./reloads.ts')> {
   const [reloads] = await Promise.all([
     import('./reloads.ts'),
-    import('../ensemble/monitoring.ts'),
+    loadAdminConnection(),
     import('../app/api/requests/all-requests.ts'),
     import('../app/api/sockets/owner-socket.ts'),
   ]);

@@ -12,7 +12,7 @@ export async function clientOptionsOf(config: EnsembleConfig): Promise<ClientOpt
   const credentials = Object.entries(others).map(([scheme, auth]) => ({ scheme, auth: Buffer.from(auth) }));
   const [user = '', ...password] = sasl?.split(':') ?? [];
   // Loaded only for TLS, because it takes a while.
-  const tls = connectTls ? { tls: (await import('../../ensemble/settings.ts')).readClientTls(config) } : {};
+  const tls = connectTls ? { tls: (await import('../../ensemble/files.ts')).readClientTls(config) } : {};
   return {
     frameBytesMax,
     credentials,

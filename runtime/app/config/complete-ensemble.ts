@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { complete, type Written } from '../../../core/kit/fields.ts';
-import { readMyId } from '../../ensemble/files.ts';
+import { readMyId } from '../../ensemble/replicas.ts';
 import {
   ENSEMBLE_DEFAULTS,
   ENSEMBLE_SETTINGS,

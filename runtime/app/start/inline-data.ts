@@ -9,7 +9,7 @@
 import { resolve } from 'node:path';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { holdsData } from '../../ensemble/files.ts';
+import { holdsData } from '../../ensemble/replicas.ts';
 import { ENSEMBLE_DEFAULTS } from '../../ensemble/settings.ts';
 import { variableOf, withoutSettings } from '../config/environment.ts';
 import { directoryOf, findConfigFile } from '../config/find.ts';

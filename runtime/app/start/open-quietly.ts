@@ -1,7 +1,7 @@
 /** Opens the data of a configuration for one command or check: no pipeline or plugin runs, and clients don't find it at its ports. */
 
-import { StandbyThreads } from '../../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../../ensemble/settings.ts';
+import { StandbyThreads } from '../../ensemble/standby.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { Runtime } from '../assembly/runtime.ts';
 import type { LoadedConfig } from '../config/load.ts';

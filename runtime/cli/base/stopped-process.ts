@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { VERSION_DIRECTORY } from '../../ensemble/files.ts';
+import { VERSION_DIRECTORY } from '../../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../../ensemble/settings.ts';
 import { AdminClient, NotRunningError } from '../../kit/admin/admin-client.ts';
 import type { ProcessName } from '../../kit/admin/admin-protocol.ts';

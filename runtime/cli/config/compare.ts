@@ -15,7 +15,8 @@ import { type Comparison, compareWithStored, wantedBy } from '../../app/services
 import { withoutConverted } from '../../app/services/catalog/old-keep-names.ts';
 import { readPartitionCounts } from '../../app/services/catalog/partition-counts.ts';
 import { openQuietly } from '../../app/start/open-quietly.ts';
-import { VERSION_DIRECTORY, type VerifiedReplica, verifyReplica } from '../../ensemble/files.ts';
+import { type VerifiedReplica, verifyReplica } from '../../ensemble/files.ts';
+import { VERSION_DIRECTORY } from '../../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../../ensemble/settings.ts';
 import { AdminClient, RefusedError } from '../../kit/admin/admin-client.ts';
 import { wallMs } from '../../kit/clock.ts';

@@ -21,7 +21,7 @@ import { PropertySyntaxError, parseProperties } from '../../app/config/zoo-cfg/j
 import type { ClientTls } from '../../client/connection/socket-transport.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import type { SaslCredentials } from '../../client/session/sasl-login.ts';
-import { hasCertificate, readJaasSection, readKeyFile } from '../../ensemble/settings.ts';
+import { hasCertificate, readJaasSection, readKeyFile } from '../../ensemble/files.ts';
 
 const JAAS_FILE = 'java.security.auth.login.config';
 

@@ -82,7 +82,7 @@ function isAbandoned(path: string): Promise<boolean> {
 
 /** Data that arrives meanwhile waits in the socket. */
 async function serve<Host>(socket: net.Socket, getBackend: GetBackend<Host>): Promise<void> {
-  const { serveAdmin } = await import('./admin-connection.ts');
+  const { serveAdmin } = await loadAdminConnection();
   serveAdmin(socket, getBackend);
 }
 
@@ -90,4 +90,9 @@ function refuse(socket: net.Socket): void {
   const error = `the runtime already serves ${ADMIN_CONNECTIONS_MAX} commands: end one of them`;
   socket.end(`${JSON.stringify({ id: null, ok: false, error } satisfies AdminReply)}\n`);
   socket.resume();
+}
+
+/** The first connection loads it, unless the process has done so earlier. */
+export function loadAdminConnection() {
+  return import('./admin-connection.ts');
 }

@@ -11,7 +11,7 @@ import type { ParkedKey } from '../../../core/events/scheduling/parked-events.ts
 import type { LateTimers, Stall } from '../../../core/events/scheduling/stall.ts';
 import type { WorkStatus } from '../../../core/events/scheduling/work.ts';
 import type { Notice } from '../../../core/kit/findings/notice.ts';
-import type { GeneratorState } from '../../ensemble/monitoring.ts';
+import type { GeneratorState } from '../../ensemble/replicas.ts';
 
 /**
  * `paused`    takes no new events; running handlers finish

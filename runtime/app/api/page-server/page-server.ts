@@ -82,7 +82,7 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
 }
 
 async function certificateOf(ensemble: EnsembleConfig) {
-  const { readTlsSettings } = await import('../../../ensemble/settings.ts');
+  const { readTlsSettings } = await import('../../../ensemble/files.ts');
   return readTlsSettings({ ...ensemble, tlsClientAuth: 'none' }).context;
 }
 

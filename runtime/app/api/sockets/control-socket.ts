@@ -1,6 +1,6 @@
 /** Opens the socket through which commands reach a runtime, whether `threadkeeper start` or a program has started it. */
 
-import { openAdminServer } from '../../../ensemble/monitoring.ts';
+import { openAdminServer } from '../../../ensemble/replicas.ts';
 import type { ProcessAddress } from '../../../kit/admin/admin-sockets.ts';
 import { describeError, type Log } from '../../../kit/logger.ts';
 import type { Runtime } from '../../assembly/runtime.ts';

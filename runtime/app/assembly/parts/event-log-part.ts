@@ -2,7 +2,7 @@
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { hasCode, unknownTopic } from '../../../../core/kit/errors.ts';
-import type { DiskStatus } from '../../../ensemble/monitoring.ts';
+import type { DiskStatus } from '../../../ensemble/replicas.ts';
 import { clientZnodes } from '../../../events/shared/client-znodes.ts';
 import type { EventLog } from '../../../events/topics.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';

@@ -11,7 +11,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import { FindingLog } from '../../../../core/kit/findings/finding-log.ts';
 import { noticesMember } from '../../../../core/kit/findings/notice.ts';
-import type { PipelinesReport } from '../../../ensemble/monitoring.ts';
+import type { PipelinesReport } from '../../../ensemble/replicas.ts';
 import { longestOfEachGroup } from '../../../events/topics.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { readVersion } from '../../../kit/package-version.ts';

@@ -2,7 +2,7 @@
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { refuseLosses } from '../../../../core/events/envelope/json-change.ts';
-import type { PipelinesReport } from '../../../ensemble/monitoring.ts';
+import type { PipelinesReport } from '../../../ensemble/replicas.ts';
 import { pipelineSeams, type Seams } from '../../../events/shared/seams.ts';
 import type { BrokerLags } from '../../../events/topics.ts';
 import type { Config, RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';

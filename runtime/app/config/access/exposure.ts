@@ -1,10 +1,17 @@
 /** Decides from the settings who may use the runtime's own znodes, and warns of what the settings leave open to other machines. */
 
-import { type Acl, OPEN_ACL, Permission, RUNTIME_IDENTITY } from '../../../../core/ensemble/index.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { parseConnectString } from '../../../client/connection/connect-string.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
-import { ensemblePorts, hasTls, needsTlsKey } from '../../../ensemble/settings.ts';
+import {
+  type Acl,
+  ensemblePorts,
+  hasTls,
+  needsTlsKey,
+  OPEN_ACL,
+  Permission,
+  RUNTIME_IDENTITY,
+} from '../../../ensemble/settings.ts';
 import { isLoopback } from '../../../kit/loopback.ts';
 
 export interface TrustedClients {

@@ -14,7 +14,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
-import { myIdText, readMyId, SERVER_ID_MAX } from '../../../ensemble/files.ts';
+import { myIdText, readMyId, SERVER_ID_MAX } from '../../../ensemble/replicas.ts';
 import type { ServerValues } from '../../../ensemble/settings.ts';
 import type { ZooEntry, ZooFile } from './zoo-file.ts';
 

@@ -39,7 +39,7 @@ async function usableTls(config: EnsembleConfig, warnings: string[]): Promise<Pa
   const isPlainOpen = config.servers.some(({ host, clientPort }) => host !== OWN_HOST || clientPort !== 0);
   // Without a plain port no client could connect, so let the start fail.
   if (!hasTls(config) || !isPlainOpen) return {};
-  const { readTlsSettings } = await import('../../../ensemble/settings.ts');
+  const { readTlsSettings } = await import('../../../ensemble/files.ts');
   try {
     readTlsSettings(config);
     return {};

@@ -7,7 +7,8 @@
 
 import { basename, dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Finding, SPARE_FILE, VERSION_DIRECTORY, verifyReplica } from '../../../ensemble/files.ts';
+import { type Finding, SPARE_FILE, verifyReplica } from '../../../ensemble/files.ts';
+import { VERSION_DIRECTORY } from '../../../ensemble/replicas.ts';
 import { parseOffsetFileName, verifyPartition } from '../../../events/files.ts';
 import { type FileSystem, nodeFileSystem } from '../../../kit/files/file-system.ts';
 import { BackupError, type Manifest } from '../directory/folder.ts';

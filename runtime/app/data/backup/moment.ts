@@ -19,18 +19,16 @@ import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../../../core/kit/ids.ts';
 import { counterOf, epochOf, firstZxidOf, toZxid, type Zxid } from '../../../../core/kit/zxid.ts';
 import type { Client } from '../../../client/client.ts';
+import { listFiles, logsAfter, type NamedFile } from '../../../ensemble/files.ts';
+import type { PinnedPartition, PinnedReplica, ReplicaPosition, Supervisor } from '../../../ensemble/replicas.ts';
 import {
   historyOf,
-  listFiles,
-  logsAfter,
-  type NamedFile,
+  makeRendezvous,
   type ReplicaDirectories,
   readSessionSecret,
   SESSION_SECRET_FILE,
   VERSION_DIRECTORY,
-} from '../../../ensemble/files.ts';
-import type { PinnedPartition, PinnedReplica, ReplicaPosition, Supervisor } from '../../../ensemble/replicas.ts';
-import { makeRendezvous } from '../../../ensemble/replicas.ts';
+} from '../../../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import type { EventLog, TopicLog } from '../../../events/topics.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';

@@ -8,7 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { MessagePort, Worker } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
-import type { BackupStatus } from '../../../ensemble/monitoring.ts';
+import type { BackupStatus } from '../../../ensemble/replicas.ts';
 import type { BackupCredentials, BackupSettings } from '../../../ensemble/settings.ts';
 import { systemClock } from '../../../events/shared/seams.ts';
 import { type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';

@@ -11,7 +11,7 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isSystemError, messageOf } from '../../../../core/kit/errors.ts';
-import { checkDataDirectory, makePrivateDirectory, VERSION_DIRECTORY } from '../../../ensemble/files.ts';
+import { checkDataDirectory, makePrivateDirectory, VERSION_DIRECTORY } from '../../../ensemble/replicas.ts';
 import type { BackupSettings, EnsembleConfig } from '../../../ensemble/settings.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { lockDirectory } from '../../../kit/files/directory-lock.ts';

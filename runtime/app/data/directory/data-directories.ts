@@ -6,13 +6,13 @@
 import { join } from 'node:path';
 import type { BrokerGroups } from '../../../../core/hooks/steps.ts';
 import { type PeerId, toPeerId } from '../../../../core/kit/ids.ts';
-import type { ReplicaDirectories } from '../../../ensemble/files.ts';
+import type { ReplicaDirectories } from '../../../ensemble/replicas.ts';
 import {
   checkDataDirectory,
   type DataDirectory,
   type DataDirectorySpec,
   openDataDirectory,
-} from '../../../ensemble/files.ts';
+} from '../../../ensemble/replicas.ts';
 import type { EnsembleConfig, ServerConfig } from '../../../ensemble/settings.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { refuseIfInUse } from '../../../kit/files/directory-lock.ts';

@@ -4,7 +4,7 @@
  */
 
 import { FIXES } from '../../../../core/events/disk/disk-text.ts';
-import type { DiskStatus } from '../../../ensemble/monitoring.ts';
+import type { DiskStatus } from '../../../ensemble/replicas.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import { type Directories, Disks } from '../../../events/topics.ts';
 import type { Log } from '../../../kit/logger.ts';

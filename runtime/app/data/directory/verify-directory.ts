@@ -9,22 +9,18 @@ import { topicPath } from '../../../../core/events/topics/names.ts';
 import { parseTopic } from '../../../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { toPeerId } from '../../../../core/kit/ids.ts';
+import { type Finding, needsResync, SPARE_FILE, type VerifiedReplica, verifyReplica } from '../../../ensemble/files.ts';
 import {
   checkHistoryFiles,
-  type Finding,
   historyOf,
   MY_ID_ADVICE,
   myIdProblem,
-  needsResync,
   type ReplicaDirectories,
   readMyId,
   readSessionSecret,
   SESSION_SECRET_FILE,
-  SPARE_FILE,
   VERSION_DIRECTORY,
-  type VerifiedReplica,
-  verifyReplica,
-} from '../../../ensemble/files.ts';
+} from '../../../ensemble/replicas.ts';
 import {
   JOURNAL_EXTENSION,
   JOURNAL_FOLDER,

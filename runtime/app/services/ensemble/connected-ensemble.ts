@@ -10,7 +10,7 @@ import { socketTransport } from '../../../client/connection/socket-transport.ts'
 import { type ClientOptions, ObservableClient, type SessionState, type SessionTicket } from '../../../client/index.ts';
 import { lastingClient } from '../../../client/lasting-client.ts';
 import { DEFAULTS } from '../../../client/options.ts';
-import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/monitoring.ts';
+import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/replicas.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import { seedZnodes } from '../../../events/shared/client-znodes.ts';
 import { monotonicMs } from '../../../kit/clock.ts';

@@ -9,13 +9,12 @@ import {
   LIVE,
   MainReports,
   type MainReportsOptions,
-  NO_PIPELINES,
   type Page,
   type PageRequest,
-  type PipelinesReport,
   PROMETHEUS_CONTENT_TYPE,
   stuckPage,
 } from '../../../ensemble/monitoring.ts';
+import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/replicas.ts';
 import { type Connection, describeConnection } from './connection.ts';
 
 export interface ProcessView {

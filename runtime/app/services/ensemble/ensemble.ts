@@ -10,25 +10,26 @@ import { ConfigError, hasCode } from '../../../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../../../core/kit/ids.ts';
 import type { LocalObserver } from '../../../client/local/local-observer.ts';
 import type { MemoryHistory } from '../../../ensemble/files.ts';
-import {
-  isSessionSecretExposed,
-  makeSessionSecret,
-  openSessionSecret,
-  readSessionSecret,
-  SESSION_SECRET_FILE,
-  type SessionSecret,
-} from '../../../ensemble/files.ts';
-import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/monitoring.ts';
 import type {
   ConnectionReport,
   HeldTime,
   ReplicaControl,
   ReplicaStatus,
-  StandbyThreads,
   SupervisedReplica,
   SupervisorOptions,
 } from '../../../ensemble/replicas.ts';
-import { Supervisor } from '../../../ensemble/replicas.ts';
+import {
+  describeStart,
+  isSessionSecretExposed,
+  makeSessionSecret,
+  NO_PIPELINES,
+  openSessionSecret,
+  type PipelinesReport,
+  readSessionSecret,
+  SESSION_SECRET_FILE,
+  type SessionSecret,
+  Supervisor,
+} from '../../../ensemble/replicas.ts';
 import type { EnsembleConfig, KafkaEndpoint, KafkaPort, ServerConfig } from '../../../ensemble/settings.ts';
 import {
   ensemblePorts,
@@ -37,6 +38,7 @@ import {
   type SecuritySettings,
   securePortOf,
 } from '../../../ensemble/settings.ts';
+import type { StandbyThreads } from '../../../ensemble/standby.ts';
 import type { ControlLink } from '../../../kit/bus/control.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { listenError } from '../../../kit/listen-error.ts';
@@ -380,7 +382,6 @@ function supervise(
     onStartFailure: (error) => reject(error),
   });
   const news = setInterval(async () => {
-    const { describeStart } = await import('../../../ensemble/replicas.ts');
     const [average = 0] = loadavg();
     if (!supervisor.isReady) log('info', describeStart(supervisor.progress, { average, processors: cpus().length }));
   }, START_NEWS_EVERY_MS);

@@ -14,7 +14,7 @@ import {
   spanText,
   worstFirst,
 } from '../../../../core/kit/findings/finding.ts';
-import type { BackupStatus, DamagedPartition, DiskStatus } from '../../../ensemble/monitoring.ts';
+import type { BackupStatus, DamagedPartition, DiskStatus } from '../../../ensemble/replicas.ts';
 import { lossAdvice } from '../../../events/shared/loss-advice.ts';
 import { describeInvalid } from '../../../events/shared/znode-values.ts';
 import type { ThreadDeath } from '../../../kit/plugin-phases.ts';

@@ -5,8 +5,13 @@ import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { InvalidZnode } from '../../../../core/hooks/znode-definition.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { Notice } from '../../../../core/kit/findings/notice.ts';
-import type { BackupStatus, DamagedPartition, DiskStatus } from '../../../ensemble/monitoring.ts';
-import type { ReplicaStatus, SupervisedReplica } from '../../../ensemble/replicas.ts';
+import type {
+  BackupStatus,
+  DamagedPartition,
+  DiskStatus,
+  ReplicaStatus,
+  SupervisedReplica,
+} from '../../../ensemble/replicas.ts';
 import type { StuckGroup } from '../../../events/topics.ts';
 import type { PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { Connection } from '../ensemble/connection.ts';

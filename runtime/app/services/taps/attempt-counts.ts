@@ -1,7 +1,7 @@
 /** Counts attempts and ended runs for `/metrics`. Keys and names are left out, because each label value is a series that stays. */
 
 import type { AttemptInfo, AttemptMeter, EndedAttempt } from '../../../../core/hooks/attempts.ts';
-import { type AttemptsReport, BUCKETS_MS, type Histogram } from '../../../ensemble/monitoring.ts';
+import { type AttemptsReport, BUCKETS_MS, type Histogram } from '../../../ensemble/replicas.ts';
 
 export class AttemptCounts implements AttemptMeter {
   /** By pipeline, then by kind. */

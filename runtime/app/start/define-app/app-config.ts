@@ -10,7 +10,7 @@ import type { Plugin } from '../../../../core/hooks/define.ts';
 import type { StepKind } from '../../../../core/hooks/plugin-hooks.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { replicasIn } from '../../../ensemble/files.ts';
+import { replicasIn } from '../../../ensemble/replicas.ts';
 import { createLog } from '../../../kit/logger.ts';
 import { reportingImport } from '../../../kit/plugin-phases.ts';
 import { hasHandlerFile, isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { StandbyThreads } from '../../../ensemble/replicas.ts';
+import type { StandbyThreads } from '../../../ensemble/standby.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
 import { JOIN_FOLDER, useOfDirectories } from '../../data/directory/data-directories.ts';
 import { JoinFolder } from '../../data/directory/join-folder.ts';

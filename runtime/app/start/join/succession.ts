@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
-import { StandbyThreads } from '../../../ensemble/replicas.ts';
+import { StandbyThreads } from '../../../ensemble/standby.ts';
 import { AdminClient } from '../../../kit/admin/admin-client.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { type DirectoryLock, lockDirectory } from '../../../kit/files/directory-lock.ts';

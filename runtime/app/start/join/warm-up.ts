@@ -2,7 +2,7 @@
 
 import { judge, refusalOf } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
-import { checkDataDirectory } from '../../../ensemble/files.ts';
+import { checkDataDirectory } from '../../../ensemble/replicas.ts';
 import { ensemblePorts, readSecurity } from '../../../ensemble/settings.ts';
 import { pipelineSeams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';

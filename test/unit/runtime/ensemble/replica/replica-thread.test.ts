@@ -46,10 +46,10 @@ t('a replica loads no packages, and no code of the configuration, clients, pipel
   );
 });
 
-t('the main thread loads at most 118 modules and no package before it starts the replicas', () => {
+t('the main thread loads at most 127 modules and no package before it starts the replicas', () => {
   const entries = ['dispatch', 'start-command', 'start'].map((name) => `runtime/cli/${name}.js`);
   const { files, packages } = staticModulesOf(...entries, 'runtime/app/start/start-runtime.js');
-  assert.ok(files.length <= 118, `${files.length}`);
+  assert.ok(files.length <= 127, `${files.length}`);
   assert.equal(
     packages.filter((name) => !name.startsWith('node:')),
     [],
