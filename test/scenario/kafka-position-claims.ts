@@ -6,10 +6,10 @@ import { firstValueFrom } from 'rxjs';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { definePipeline } from '../../plugins/streams/index.ts';
 import { type App, defineApp } from '../../runtime/app/index.ts';
-import { eventually } from './eventually.ts';
-import { assert, type suite } from './suite.ts';
-import { makeTemporaryDirectory } from './temporary-directory.ts';
-import { typeCommand } from './typed-commands.ts';
+import { eventually } from '../support/eventually.ts';
+import { assert, type suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { typeCommand } from '../support/typed-commands.ts';
 
 const PATIENCE = { withinMs: 90_000, everyMs: 100 };
 const count = (total: number): number => total + 1;

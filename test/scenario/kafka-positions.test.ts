@@ -1,9 +1,9 @@
 /** Whose groups and offsets an app uses on Kafka. Our port is the broker. */
 
 import { findFreePorts } from '../support/free-ports.ts';
-import { testPositions } from '../support/kafka-positions.ts';
 import { start } from '../support/start-runtime.ts';
 import { suite } from '../support/suite.ts';
+import { testPositions } from './kafka-position-claims.ts';
 
 const t = suite('scenario/kafka positions', { timeoutMs: 180_000 });
 const [kafkaPort = 0] = await findFreePorts(1);

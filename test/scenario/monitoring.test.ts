@@ -264,7 +264,7 @@ t('a web process on an external ensemble reports that its worker is gone, and st
   const [adminPort = 0] = await findFreePorts(1);
   const connect = `${runtimes[0]?.connectString}/shop`;
   const pipelines = [{ name: 'billing', topic: 'orders', handler: { use: () => {} } }];
-  const worker = await start({ config: { ensemble: { connect }, pipelines }, log() {} });
+  const worker = await start({ config: { ensemble: { connect }, propagator: 'memory', pipelines }, log() {} });
   const web = await start({ config: { ensemble: { connect, adminPort } }, pipelines: false, log() {} });
   runtimes.push(worker, web);
   const lacksWorker = async () => (await web.status()).findings?.some(({ code }) => code === 'no-worker');

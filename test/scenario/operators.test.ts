@@ -26,6 +26,8 @@ t.after.each(async () => {
 async function begin(operators: readonly StepSettings[]): Promise<Runtime> {
   runtime = await start({
     config: {
+      // A consumer stands for another member of the pipeline's group.
+      strict: false,
       ensemble: { clientPort: 0, inMemory: true },
       pipelines: [{ name: 'p', topic: 'in', propagator: log, operators, to: 'out', handling: { batchMax: 50 } }],
     },

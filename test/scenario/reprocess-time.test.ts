@@ -75,7 +75,10 @@ t('a window after a join counts all unmatched events, although the join emits th
 const TOTALS = {
   name: 'totals',
   topic: 'out',
-  operators: [windowOf(30, { late: 'stragglers', aggregates: { count: { by: 'sum', of: 'data.count' } } })],
+  operators: [
+    { use: 'map', options: { time: 'data.start' } },
+    windowOf(30, { late: 'stragglers', aggregates: { count: { by: 'sum', of: 'data.count' } } }),
+  ],
   to: 'sums',
 };
 

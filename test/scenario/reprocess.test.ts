@@ -222,7 +222,7 @@ t('it refuses jobs, topics in memory and wrong arguments, and deletes nothing th
   await assert.rejects(topology.reprocess('subject', { from: { offset: 20200501 } }), /beyond the end/);
   await assert.rejects(topology.reprocess('subject', { dryRun: 'yes' as never }), /dryRun: expected/);
   await assert.rejects(topology.reprocess('subject', { dryrun: true } as never), /dryrun/);
-  await assert.rejects(topology.reprocess('subject', 'end' as never), /expected/);
+  await assert.rejects(topology.reprocess('subject', 'end' as never), /needs an object for its options/);
   assert.is(results().length, 4);
 });
 

@@ -15,10 +15,6 @@ const BY_REASON = {
     'core/events/operators/joined-changes.ts',
     'runtime/app/data/continuous-backup/lease.ts',
   ],
-  'it only warns of a mistake, because such programs used to run': [
-    'core/events/results/handler-result.ts',
-    'runtime/pipelines/base/config/handler-defaults.ts',
-  ],
   'its parser supplies one default itself, so that a start loads no module for that': [
     'runtime/app/data/directory/folder.ts',
   ],
