@@ -60,7 +60,9 @@ function textOf(piece: ShownEvent): string {
   const key = record?.key ?? event.partitionkey ?? '-';
   const headers = (record?.headers ?? [])
     .filter(([name]) => !name.startsWith('ce_') && name !== 'threadkeeper-types')
-    .map(([name, value]) => `${name}=${bytesText(value)}`);
+    .map(([name, value]) => `${name}=${bytesText(value)}`)
+    // Every record with JSON has it.
+    .filter((header) => header !== 'content-type="application/json"');
   const parts = [place, time, event.type, typeof key === 'string' ? key : bytesText(key), dataOf(event, record)];
   return [...parts, ...headers].map(printable).join('  ');
 }
