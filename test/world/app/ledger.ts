@@ -57,16 +57,18 @@ export function defineLedger({ host, perform, has, settings, concurrency, named 
         return { state: append(state, { type: 'timer', id: work.id, earlyMs }) };
       },
 
-      async runTask({ key, data }, context) {
-        const stream = settings.hasStreams ? context : undefined;
-        await perform(data as Work, { pipeline, key, part: 'task', signal: context.signal, stream });
-        return 'done';
-      },
+      ...(has('task') && {
+        async runTask({ key, data }, context) {
+          const stream = settings.hasStreams ? context : undefined;
+          await perform(data as Work, { pipeline, key, part: 'task', signal: context.signal, stream });
+          return 'done';
+        },
 
-      onTask({ data, result, error }, { state }) {
-        const failure = error?.code === 'cancelled' ? 'cancelled' : 'failed';
-        return { state: append(state, { type: 'outcome', id: (data as Work).id, result: result ?? failure }) };
-      },
+        onTask({ data, result, error }, { state }) {
+          const failure = error?.code === 'cancelled' ? 'cancelled' : 'failed';
+          return { state: append(state, { type: 'outcome', id: (data as Work).id, result: result ?? failure }) };
+        },
+      }),
     }),
   });
 }
