@@ -17,6 +17,7 @@ import {
   optional,
   type Propagator,
   type StepContext,
+  TOPIC_DEFAULTS,
   TOPIC_PARTITIONS_MAX,
 } from 'threadkeeper/plugin';
 
@@ -50,7 +51,7 @@ const options = fields({
   segmentMs: setting(number(count)),
   /** Drop duplicates: events whose `source` and `id` were seen within this many milliseconds. 0: off (default). */
   dedupeMs: setting(number({ min: 0, whole: true })),
-  /** Maximum number of ids that each partition remembers for `dedupeMs` (default 100,000). */
+  /** Forget ids before `dedupeMs` is over, beyond this number per partition. Default: none is forgotten. */
   dedupeCount: setting(number({ ...count, max: 1_000_000 })),
   /** Where a new consumer group starts. */
   from: oneOf(['start', 'end'], 'start'),
@@ -99,6 +100,13 @@ const KEPT = { replies: REPLIES, events: {}, letters: LETTERS, state: CHANGE_LOG
 
 type Options = NonNullable<(typeof options)['~standard']['types']>['output'];
 
+/** A stored bound on ids ends once the options have `dedupeMs` without it. */
+function boundOnIds({ dedupeMs, dedupeCount }: Partial<Options>) {
+  if (dedupeMs === undefined && dedupeCount === undefined) return {};
+  const usual = TOPIC_DEFAULTS.dedupeCount;
+  return { dedupeCount: dedupeCount ?? usual, isDedupeCountSet: dedupeCount === usual };
+}
+
 async function open(
   { from, prefetchBytes, unsettledBytesMax, ...settings }: Options,
   { topic, eventLog, purpose = 'events' }: StepContext,
@@ -106,7 +114,7 @@ async function open(
   if (eventLog === undefined)
     throw new Error('the log propagator needs the runtime with its ensemble: use memory here');
   const retention = purpose === 'letters' ? retentionOfLetters(settings) : {};
-  const wanted = { ...settings, ...KEPT[purpose], ...retention };
+  const wanted = { ...settings, ...boundOnIds(settings), ...KEPT[purpose], ...retention };
   const opened = await eventLog.topic(topic, wanted, { from, prefetchBytes }).catch((error: unknown) => {
     if (purpose !== 'letters' || !(error instanceof RangeError)) throw error;
     // A dead-letter topic inherits the options of its pipeline's topic, but does not grow with it.

@@ -53,4 +53,5 @@ export { offsetAtPlace, type StartPosition } from './topics/groups/place.ts';
 export { type GroupProcesses, RELEASED } from './topics/groups/previous-owners.ts';
 export { openEventLog } from './topics/open-event-log.ts';
 export type { Partition } from './topics/partition.ts';
+export { fullWindowError, windowBoundsOf } from './topics/produce/window-bounds.ts';
 export { PUBLISH_EVENTS_MAX, TopicLog } from './topics/topic-log.ts';

@@ -33,6 +33,7 @@ import {
   MemberSource,
   PUBLISH_EVENTS_MAX,
   readEvents,
+  windowBoundsOf,
 } from '../events/topics.ts';
 import { checkpointPath } from '../pipelines/event-path/source/checkpoint.ts';
 import type { LocalTopics } from '../pipelines/operations/maintenance/erase.ts';
@@ -161,10 +162,10 @@ export class MemoryEventLog implements EventLogAccess {
 
   #open(name: string, kept: KeptTopic, from: TopicReading['from']): ModelTopic {
     const { settings, cleanups } = kept;
-    const { partitions, dedupeMs: windowMs, dedupeCount: countMax } = settings;
+    const { partitions, dedupeMs: windowMs } = settings;
     const clock = this.#clock;
     const windows = () => {
-      kept.windows ??= Array.from({ length: partitions }, () => new DedupeWindow<true>({ windowMs, countMax }));
+      kept.windows ??= Array.from({ length: partitions }, () => new DedupeWindow<true>(windowBoundsOf(settings)));
       for (const window of kept.windows) window.onForgotten = this.#forgottenIn(name).onForgotten;
       return kept.windows;
     };

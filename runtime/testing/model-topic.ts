@@ -27,6 +27,7 @@ import { SerialQueue } from '../../core/kit/serial-queue.ts';
 import type { Repeat } from '../client/requests/exactly-once.ts';
 import type { SegmentSettings } from '../events/files.ts';
 import { commitOnce, parentsOf } from '../events/shared/znodes.ts';
+import { fullWindowError } from '../events/topics.ts';
 import { type RetryTime, retry } from '../kit/retry.ts';
 import type { MapZnodes } from './map-znodes.ts';
 import type { PartitionCleanup } from './model-cleanup.ts';
@@ -345,6 +346,8 @@ export class ModelTopic implements Propagator {
     for (const event of events) {
       const partition = this.#partitionOfEvent(event);
       const [entries = [], window] = [this.disk[partition], dedupe?.windows[partition]];
+      if (dedupe !== undefined && window?.hasRoomFor([event], dedupe.clock.now()) === false)
+        throw fullWindowError(this.topic, partition, events);
       if (dedupe !== undefined && window !== undefined && !isNewlyEmitted(event, this.topic)) {
         const [identity, nowMs] = [identityOf(event), dedupe.clock.now()];
         if (window.find(identity, nowMs) !== null) {

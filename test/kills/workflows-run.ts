@@ -103,7 +103,8 @@ export async function workflowsRun({ runs, kills, seed, brokers, onKill }: Workf
       const [first, again] = [answers.get(key), await post(key, 'placed', fate)];
       if (again.body !== first?.body) faults.push(`${key} got ${first?.body}, and then ${again.body}`);
     });
-    const check = () => verdictOf(orders, answers, readFileSync(join(directory.path, 'ledger'), 'utf8'));
+    const ledger = () => readFileSync(join(directory.path, 'ledger'), 'utf8');
+    const check = () => verdictOf(orders, withLoggedErrors(answers, server?.stderr ?? ''), ledger());
     // Emitted events and dead letters reach the ledger a little later.
     await eventually(() => check().faults.length === 0, { withinMs: 60_000 }).catch(() => {});
     const verdict = check();
@@ -221,6 +222,13 @@ export function verdictOf(
     return found.map((fault) => `${key} ${fault}: ${answer.body} after ${lines.map(({ what }) => what).join(', ')}`);
   });
   return { faults, counts };
+}
+
+/** A failed run's answer names only its event. The last server has logged the error, because it got each request again. */
+function withLoggedErrors(answers: ReadonlyMap<string, Answer>, log: string): Map<string, Answer> {
+  const errors = new Map(Array.from(log.matchAll(/http: event (\S+): (.*)/g), ([, id, error]) => [id, error]));
+  const bodyOf = ({ body }: Answer): string => errors.get(/"event (\S+) failed/.exec(body)?.[1]) ?? body;
+  return new Map(Array.from(answers, ([key, answer]) => [key, { ...answer, body: bodyOf(answer) }]));
 }
 
 const isStep = (what: string): boolean => !/^(undo |shipped$|letters$)/.test(what);

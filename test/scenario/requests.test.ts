@@ -1,5 +1,7 @@
 /** Requests to a real runtime: from the program and over HTTP, with a handler on the pool. */
 
+import { defineHandler, NonRetryableError } from '../../core/hooks/index.ts';
+import { defineJob, defineWorkflow } from '../../plugins/workflow/index.ts';
 import { RequestError, type Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -10,6 +12,7 @@ import { assert, suite } from '../support/suite.ts';
 const t = suite('scenario/requests');
 let runtime: Runtime;
 let url = '';
+const logged: string[] = [];
 
 const reasonOf = (error: unknown): unknown => (error instanceof RequestError ? error.reason : error);
 
@@ -24,7 +27,7 @@ t.before(async () => {
     handler: { use: testPlugin('counting-handler'), threads: 1 },
   };
   const config = { ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, pipelines: [pipeline] };
-  runtime = await start({ config, log: () => {} });
+  runtime = await start({ config, log: (_, line) => void logged.push(line) });
 });
 t.after(() => runtime.close());
 
@@ -42,8 +45,51 @@ t('the sender over HTTP gets the reply, or why there is none', async () => {
   };
   assert.is(await post({ user: 'bob', id: 'a' }), '200 1');
   assert.match(await post({ user: 'bob', id: 'a' }), /^409 .*is a duplicate/);
-  assert.match(await post({ id: 'b' }), /^422 .*each event needs a key/);
+  assert.match(await post({ id: 'b' }), /^422 .*event b failed/);
+  assert.match(logged.join('\n'), /event b: .*each event needs a key/);
   assert.match(await post([{ user: 'bob' }, { user: 'bob' }]), /^400 .*expected one event/);
+});
+
+t('the sender gets the error of a later reply, and only the id of an event whose code has thrown', async () => {
+  const fail = (): never => {
+    throw new NonRetryableError('password hunter2 is wrong');
+  };
+  const throwing = defineHandler({ name: 'throwing', create: () => ({ handle: fail }) });
+  const refusing = defineHandler({
+    name: 'refusing',
+    create: () => ({ handle: (_, { replyLater }) => ({ replies: [{ to: replyLater(), error: 'sold out' }] }) }),
+  });
+  const job = defineJob({ name: 'job', run: fail });
+  const flow = defineWorkflow({ name: 'flow', run: (_, { step }) => step('save', fail) });
+  const handlers = [
+    { use: refusing },
+    { use: throwing },
+    { use: throwing, onPoison: 'skip' },
+    { use: job },
+    { use: flow },
+  ];
+  const ports = await findFreePorts(handlers.length);
+  const pipelines = handlers.map((handler, at) => {
+    const options = { port: ports[at], reply: true, type: 'start', key: 'data' };
+    return { name: `p${at}`, topic: `t${at}`, generator: { use: 'http', options }, handler };
+  });
+  const config = { ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, pipelines };
+  const lines: string[] = [];
+  const own = await start({ config, log: (_, line) => void lines.push(line) });
+  try {
+    for (const [at, port] of ports.entries()) {
+      const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '"ada"' };
+      const response = await fetch(`http://127.0.0.1:${port}/`, request);
+      const text = await response.text();
+      assert.is(response.status, 422);
+      assert.not.match(text, 'hunter2');
+      const [, id] = /event (\S+) failed/.exec(text) ?? [];
+      if (at === 0) assert.match(text, 'sold out');
+      else assert.match(lines.join('\n'), new RegExp(`event ${id}: .*hunter2`));
+    }
+  } finally {
+    await own.close();
+  }
 });
 
 t('a sender that repeats an Idempotency-Key gets the first response', async () => {

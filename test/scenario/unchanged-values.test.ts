@@ -1,6 +1,7 @@
 /** A value arrives as it was passed, or is refused with its path. A refused result is not retried. */
 
-import { defineHandler, type StandardSchema } from '../../core/hooks/index.ts';
+import { defineGenerator, defineHandler, type StandardSchema } from '../../core/hooks/index.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { defineJob, defineWorkflow, runsOf } from '../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../runtime/app/testing.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -55,6 +56,24 @@ t('publish, request, start and send refuse what JSON would lose', async () => {
     await assert.rejects(runsOf(topology, flow).send('ada', 'paid', 1, { start: { data } }), path);
   }
   for (const topic of ['out', 'plain', 'job', 'flow']) assert.equal(topology.events(topic), []);
+});
+
+t('the dead letter of a generated event describes such a value, and only an edit redrives it', async () => {
+  const event = { specversion: '1.0', type: 'a', source: '/s', id: '1', partitionkey: 'ada' } as const;
+  const use = defineGenerator({
+    name: 'carts',
+    async *generate() {
+      yield [{ ...event, data: { tags: new Set(['new']) } }];
+    },
+  });
+  await topology.close();
+  topology = await testTopology({ pipelines: [{ name: 'p', topic: 'carts', generator: { use } }] });
+  await topology.advance(1000);
+  const stored = topology.events('p.dead-letters').map((one) => propertiesOf(one.event.data).event);
+  assert.equal(stored, [{ ...event, refusedData: "{ tags: Set(1) { 'new' } }" }]);
+  assert.equal([await topology.redrive('p'), topology.events('carts')], [0, []]);
+  await topology.redrive('p', { limit: 1, edited: { ...event, data: { tags: ['new'] } } });
+  assert.equal(topology.events('carts')[0]?.event.data, { tags: ['new'] });
 });
 
 t('such a value in an emitted event, a state or an entry fails the event at once', async () => {

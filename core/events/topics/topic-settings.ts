@@ -38,8 +38,10 @@ export interface TopicSettings {
   readonly segmentMs: number | null;
   /** How long events with the same source and id count as duplicates. Default 0: no deduplication. */
   readonly dedupeMs: number;
-  /** The maximum number of ids remembered per partition. Default 100,000. */
+  /** Forget ids early, beyond this number per partition. The default, 100,000, forgets none: older ids are kept as fingerprints. */
   readonly dedupeCount: number;
+  /** @internal Every topic stores a `dedupeCount`. This says that the configuration asks for the default's number as a bound. */
+  readonly isDedupeCountSet?: boolean;
   /**
    * Kafka topic configs that have no equivalent setting, by their Kafka names. Clients can read them back (see
    * core/events/kafka/connection/configs.ts). If omitted, the topic keeps the ones that it has.
@@ -131,6 +133,7 @@ export function parseSettings(path: string, data: Uint8Array): TopicSettings {
     segmentMs: optionalNumber(path, fields, 'segmentMs'),
     dedupeMs: wholeNumber(path, fields, 'dedupeMs'),
     dedupeCount: wholeNumber(path, fields, 'dedupeCount', 1),
+    ...(fields.isDedupeCountSet === true && { isDedupeCountSet: true }),
     ...(fields.kafkaConfigs === undefined ? {} : { kafkaConfigs: texts(path, fields, 'kafkaConfigs') }),
   };
 }

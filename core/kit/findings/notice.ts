@@ -158,7 +158,7 @@ export const NOTICE_KINDS = {
   },
   'dedupe-forgets': {
     label: 'Ids forgotten early',
-    advice: 'Raise dedupeCount and restart, give the topic more partitions, or lower dedupeMs.',
+    advice: 'Raise or remove dedupeCount and restart, give the topic more partitions, or lower dedupeMs.',
     isLogged: 'once',
   },
   'start-is-gone': {

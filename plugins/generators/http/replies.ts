@@ -1,5 +1,6 @@
 /** Answers a sender with the handler's reply to its event. */
 
+import { randomUUID } from 'node:crypto';
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { type EventInit, RequestError, type StepContext } from 'threadkeeper/plugin';
 import { Refusal } from './refusal.ts';
@@ -34,16 +35,23 @@ function idempotencyKeyIn(headers: IncomingHttpHeaders): string | null {
   return key === '' ? null : key;
 }
 
+/** What code has thrown can hold anything, such as a database's error. A handler writes its later replies for the caller. */
+function isThrown({ reason, cause }: RequestError): boolean {
+  return reason === 'dead-letter' || reason === 'skipped' || (reason === 'failed' && cause !== undefined);
+}
+
 export class Replies {
   readonly #rules: ReplyRules;
   readonly #request: NonNullable<StepContext['request']>;
   readonly #signal: AbortSignal;
+  readonly #log: StepContext['log'];
 
-  constructor(rules: ReplyRules, { request, signal }: StepContext) {
+  constructor(rules: ReplyRules, { request, signal, log }: StepContext) {
     if (request === undefined) throw new Error('the option reply needs a pipeline with a handler');
     this.#rules = rules;
     this.#request = request;
     this.#signal = signal;
+    this.#log = log;
   }
 
   /** @param publish  resolves once the event is in the topic  @throws Refusal */
@@ -57,7 +65,7 @@ export class Replies {
       throw new Refusal(400, `expected one event to reply to, found ${events.length}`);
     const { replyFrom, replyTimeoutMs: timeoutMs } = this.#rules;
     const key = idempotencyKeyIn(headers);
-    const asked = key === null ? event : { ...event, id: event.id ?? key };
+    const asked = { ...event, id: event.id ?? key ?? randomUUID() };
     const onDuplicate = key === null ? undefined : 'reply';
     let sending = Promise.resolve();
     const send = (request: EventInit): Promise<void> => {
@@ -70,8 +78,14 @@ export class Replies {
     } catch (error) {
       // An event that still waits for room counts against the limits, and may yet be refused.
       await sending;
-      throw error instanceof RequestError ? new Refusal(STATUS[error.reason], error.message) : error;
+      throw error instanceof RequestError ? this.#refusalOf(error, asked.id) : error;
     }
+  }
+
+  #refusalOf(error: RequestError, id: string): Refusal {
+    if (!isThrown(error)) return new Refusal(STATUS[error.reason], error.message);
+    this.#log.warn(`http: event ${id}: ${error.message}`);
+    return new Refusal(STATUS[error.reason], `event ${id} failed: the server's log says why`);
   }
 
   send(response: ServerResponse, reply: unknown): void {

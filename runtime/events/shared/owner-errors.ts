@@ -15,10 +15,17 @@ export class OwnerGoneError extends Error {
 }
 
 /**
- * Temporary failures that no event has caused. They end when there is room on the disk, when the process has file descriptors again, or
- * when the next owner opens the partition.
+ * Temporary failures that no event has caused. They end when there is room on the disk or for ids, when the process has file descriptors
+ * again, or when the next owner opens the partition.
  */
-const PASSING: readonly string[] = ['DISK_FULL', 'SEGMENT_WRITE', 'OWNER_FAILED', 'OWNER_SYSTEM', 'PARTITION_STOPPED'];
+const PASSING: readonly string[] = [
+  'DISK_FULL',
+  'IDS_FULL',
+  'SEGMENT_WRITE',
+  'OWNER_FAILED',
+  'OWNER_SYSTEM',
+  'PARTITION_STOPPED',
+];
 
 /** The partition's owner rejected the request, and applied none of it. */
 export class OwnerError extends Error {

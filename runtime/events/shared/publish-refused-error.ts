@@ -20,7 +20,7 @@ export class PublishRefusedError extends OwnerError {
 
   /** @internal Like `UnavailableError`. Handlers keep running on a full disk, so those that publish would use up their attempts. */
   get unavailable(): boolean {
-    return this.code === 'DISK_FULL';
+    return this.code === 'DISK_FULL' || this.code === 'IDS_FULL';
   }
 }
 

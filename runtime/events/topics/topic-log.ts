@@ -25,6 +25,7 @@ import { eventBytes, eventFault } from './batches.ts';
 import type { Partition, ProduceItem } from './partition.ts';
 import type { ByteBudget } from './produce/byte-budget.ts';
 import { type Admission, DuplicateFilter } from './produce/duplicate-filter.ts';
+import { fullWindowError, fullWindowText } from './produce/window-bounds.ts';
 import type { PreparedPart } from './transactions/prepared-part.ts';
 import type { Transactions } from './transactions/transactions.ts';
 
@@ -88,6 +89,8 @@ export class TopicLog implements Propagator {
   /** By partition, from its first use. */
   readonly #duplicates: DuplicateFilter[] = [];
   #forgotten: ForgottenIds | undefined;
+  /** The last share for whose ids there was no room. */
+  #refused: Share | null = null;
   /** Calls that wait for the end of a pause, in order; null: there is no pause. */
   #paused: (() => void)[] | null = null;
   #writes = 0;
@@ -182,7 +185,7 @@ export class TopicLog implements Propagator {
       const refusal = events.length === 0 ? null : this.#options.diskRefusal(events);
       if (refusal !== null) throw new PublishRefusedError(new OwnerError('DISK_FULL', refusal), events);
       if (this.#looksForRepetitions) await this.#windowsReady(routed);
-      const { shares, pending } = this.#admit(routed, 'publish');
+      const { shares, pending } = this.#admit(routed, 'publish', events);
       // Most calls repeat nothing, and promises are much of what a single event costs.
       const originals = pending.length === 0 ? null : failuresOf(pending);
       const refused = await this.#publishShares(shares);
@@ -241,7 +244,7 @@ export class TopicLog implements Propagator {
     const bytes = totalBytes(routed);
     this.#options.budget.claim(bytes);
     this.#writes += 1;
-    const shares = await this.#admitDecided(routed).catch((error: unknown) => {
+    const shares = await this.#admitDecided(routed, events).catch((error: unknown) => {
       this.#endWrite(bytes);
       throw error;
     });
@@ -278,6 +281,11 @@ export class TopicLog implements Propagator {
 
   faultOf(event: CloudEvent): string | null {
     return eventFault(event) ?? this.#partitioner.faultOf(event);
+  }
+
+  problem(): string | null {
+    if (this.#refused !== null && this.#hasRoomFor(this.#refused)) this.#refused = null;
+    return this.#refused && fullWindowText(this.#refused.partition.index);
   }
 
   subscribe(group: string): Subscription {
@@ -352,12 +360,19 @@ export class TopicLog implements Propagator {
 
   /**
    * Drops duplicates. It runs synchronously with the send, so one of two concurrent equal events always comes first.
+   * @throws PublishRefusedError for all events of the call, if a partition has no room for their ids
    */
   #admit(
     routed: readonly Share[],
     by: 'publish' | 'transaction',
+    all: readonly CloudEvent[],
   ): { readonly shares: readonly Share[]; readonly pending: readonly Promise<void>[] } {
     if (!this.#looksForRepetitions) return { shares: routed, pending: [] };
+    const full = routed.find((share) => !this.#hasRoomFor(share));
+    if (full !== undefined) {
+      this.#refused = full;
+      throw fullWindowError(this.name, full.partition.index, all);
+    }
     const admitted = routed.map((share) => {
       const admission = this.#duplicatesOf(share.partition).admit(share.events, by);
       this.#repeated += share.events.length - admission.fresh.length;
@@ -369,6 +384,10 @@ export class TopicLog implements Propagator {
     };
   }
 
+  #hasRoomFor({ partition, events }: Share): boolean {
+    return this.#duplicatesOf(partition).hasRoomFor(events);
+  }
+
   #windowsReady(shares: readonly Share[]): Promise<unknown> {
     return Promise.all(shares.map(({ partition }) => this.#duplicatesOf(partition).windowReady()));
   }
@@ -377,13 +396,13 @@ export class TopicLog implements Propagator {
    * Like `#admit`, but first waits for undecided events that these duplicate: if the original were aborted, both would
    * be lost.
    */
-  async #admitDecided(routed: readonly Share[]): Promise<readonly Share[]> {
+  async #admitDecided(routed: readonly Share[], events: readonly CloudEvent[]): Promise<readonly Share[]> {
     if (!this.#looksForRepetitions) return routed;
     await this.#windowsReady(routed);
     for (;;) {
-      const pending = routed.flatMap(({ partition, events }) => this.#duplicatesOf(partition).pendingOf(events));
+      const pending = routed.flatMap((share) => this.#duplicatesOf(share.partition).pendingOf(share.events));
       // Synchronous with the check, so that no other call can begin with the same event in between.
-      if (pending.length === 0) return this.#admit(routed, 'transaction').shares;
+      if (pending.length === 0) return this.#admit(routed, 'transaction', events).shares;
       await Promise.allSettled(pending);
     }
   }

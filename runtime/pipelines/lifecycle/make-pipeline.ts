@@ -307,7 +307,10 @@ function generatorContextOf(
     faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
     request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
       const { name } = requests.replierOf(topic.name, options.pipeline, config.name).config;
-      const reply = requests.ask(event, merged(options, { pipeline: name, topic: topic.name, send }));
+      const reply = requests.ask(
+        event,
+        merged(options, { pipeline: name, topic: topic.name, send, isRelayed: true as const }),
+      );
       return await backedUpReply(reply, options, untilBackedUp);
     },
     untilBackedUp,

@@ -72,6 +72,8 @@ interface SendRequestOptions extends GeneratorRequestOptions {
   readonly send: (event: EventInit) => Promise<void>;
   /** The event as `send` has published it. Absent if the sender cannot be a handler. */
   readonly sent?: () => CloudEvent | undefined;
+  /** A generator asks for a sender outside. */
+  readonly isRelayed?: true;
 }
 
 interface TimeoutOptions {
@@ -199,6 +201,8 @@ export class Requests {
     this.#send(replier, id, () => send(asRequest(request, replyTopic, withDigest(id, digest)))).catch(fail);
     try {
       return await reply;
+    } catch (error) {
+      throw options.isRelayed ? this.#withCause(error, replier) : error;
     } finally {
       stopTimer();
       signal?.removeEventListener('abort', onAbort);
@@ -293,6 +297,15 @@ export class Requests {
     const { pipelines, topics } = this.#options;
     const replier = pipelines().find(({ config }) => replyTopicOf(config.storedName) === replyTopic);
     return (replier && topics.get(replier.config.topic)?.propagator.dedupeMs()) ?? 0;
+  }
+
+  /** A job or a workflow replies with what its code has thrown. The `cause` tells that from an error that is meant for the caller. */
+  #withCause(error: unknown, { config }: CheckedPipeline): unknown {
+    if (!(error instanceof RequestError) || error.reason !== 'failed') return error;
+    const name = this.handlerNameOf(config);
+    const { handler } = this.#options.pipelines().find((one) => one.config.name === name) ?? {};
+    const isOfHandler = handler != null && handler.startOn === undefined;
+    return isOfHandler ? error : Object.assign(error, { cause: new Error(error.message) });
   }
 
   #callersOf(replyId: string): readonly PendingReply[] {

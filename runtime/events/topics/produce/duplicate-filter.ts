@@ -12,11 +12,13 @@ import {
   identityOf,
   isNewlyEmitted,
   type OnForgotten,
+  type WindowBounds,
 } from '../../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { readEvents } from '../batches.ts';
 import type { Partition } from '../partition.ts';
+import { windowBoundsOf } from './window-bounds.ts';
 
 const SCAN_BYTES = 1 << 20;
 
@@ -63,15 +65,15 @@ export interface Admission {
 export class DuplicateFilter {
   readonly #partition: Partition;
   readonly #clock: Clock;
-  readonly #settings: TopicSettings;
+  readonly #bounds: WindowBounds;
   readonly #window: DedupeWindow<SendOutcome>;
   #windowRead: Promise<void> | null = null;
 
   constructor(partition: Partition, settings: TopicSettings, clock: Clock, onForgotten: OnForgotten) {
     this.#partition = partition;
-    this.#settings = settings;
+    this.#bounds = windowBoundsOf(settings);
     this.#clock = clock;
-    this.#window = new DedupeWindow({ windowMs: settings.dedupeMs, countMax: settings.dedupeCount });
+    this.#window = new DedupeWindow<SendOutcome>(this.#bounds, (fate) => fate.isDone);
     this.#window.onForgotten = onForgotten;
   }
 
@@ -88,6 +90,10 @@ export class DuplicateFilter {
       const fate = this.#window.find(identityOf(event), elapsedMs);
       return fate === null || fate.isDone ? [] : [fate.outcome];
     });
+  }
+
+  hasRoomFor(events: readonly CloudEvent[]): boolean {
+    return this.#window.hasRoomFor(events, this.#clock.elapsedMs());
   }
 
   /** Adds the new ones to the window. */
@@ -113,14 +119,14 @@ export class DuplicateFilter {
 
   async #readWindow(): Promise<void> {
     const partition = this.#partition;
-    const { dedupeMs, dedupeCount } = this.#settings;
+    const { windowMs, countMax, prints } = this.#bounds;
     const end = (await partition.visibleEnd()) ?? 0;
     const openedMs = this.#clock.now();
-    const byTime = await partition.offsetAt(openedMs - dedupeMs);
+    const byTime = await partition.offsetAt(openedMs - windowMs);
     const [nowMs, elapsedMs] = [this.#clock.now(), this.#clock.elapsedMs()];
     const known = new SendOutcome();
     known.settle();
-    for (let from = Math.max(byTime ?? end, partition.jumps.back(end, dedupeCount), 0); from < end; ) {
+    for (let from = Math.max(byTime ?? end, partition.jumps.back(end, prints?.idsMax ?? countMax), 0); from < end; ) {
       const reply = await partition.read(from, SCAN_BYTES);
       if (reply === null || reply.next <= from) return;
       const events = readEvents(reply, { ...placeOf(partition), from, onProblem: () => undefined });

@@ -189,7 +189,7 @@ export const TOPIC_SETTINGS = {
   keepHandledMs: derived(optional(number({ min: 1, whole: true }))),
   /** Drop an event whose `source` and `id` were stored within this time. Only for `log`. 0: off. Default: the propagator's. */
   dedupeMs: derived(number({ min: 0, whole: true })),
-  /** Maximum number of ids that each partition remembers for `dedupeMs`. Default: the propagator's. */
+  /** Forget ids before `dedupeMs` is over, beyond this number per partition. Default: the propagator's. */
   dedupeCount: derived(number({ min: 1, max: 1_000_000, whole: true })),
   /** `delete` old events, `compact` to the last event of each key, or `both`. Default: the propagator's. */
   cleanup: derived(oneOf(['delete', 'compact', 'both'])),

@@ -6,9 +6,10 @@
  * twice, but are never lost.
  */
 
+import { inspect } from 'node:util';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, completeEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
-import { refuseLosses } from '../../../../core/events/envelope/json-change.ts';
+import { lossInEvent, refuseLosses } from '../../../../core/events/envelope/json-change.ts';
 import type { Yielded } from '../../../../core/events/envelope/yielded.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { GeneratedBatch } from '../../../../core/events/scheduling/overflow.ts';
@@ -16,6 +17,7 @@ import { SourceProgress } from '../../../../core/events/scheduling/source-progre
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf, PluginError } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { instantOf, type Seams } from '../../../events/shared/seams.ts';
 import { isRetryable } from '../../../kit/retry.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
@@ -264,7 +266,7 @@ export class Source {
       topic: topic.name,
       partition: null,
       offset: null,
-      event,
+      event: topic.storesJson ? withoutLoss(event) : event,
       attempts: 0,
       time,
       cause,
@@ -276,6 +278,21 @@ export class Source {
     const letters = this.#unwrittenLetters;
     this.#unwrittenLetters = [];
     await this.#options.writeDeadLetters(letters);
+  }
+}
+
+/**
+ * JSON would change such data in a dead letter too, so the letter describes it in `refusedData`. No valid event has that attribute, so
+ * only an edit can redrive it. The other attributes stay, for filters and for an erase.
+ */
+function withoutLoss(event: unknown): unknown {
+  try {
+    if (lossInEvent(propertiesOf(event)) === null) return event;
+    const { data, ...attributes } = propertiesOf(event);
+    return { ...attributes, refusedData: inspect(data, { depth: null, maxArrayLength: null, maxStringLength: null }) };
+  } catch {
+    // A getter throws. JSON fails on it too, so the letter holds no event that could be sent.
+    return event;
   }
 }
 
