@@ -2,9 +2,10 @@
 
 import { definePipeline, type Stream } from '../../plugins/streams/index.ts';
 import { defineJob, type RunsHandle, runsOf } from '../../plugins/workflow/index.ts';
-import { defineApp } from '../../runtime/app/index.ts';
+import { defineApp, start } from '../../runtime/app/index.ts';
 import { testTopology } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
 import { joinRuntime } from '../support/join-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -116,11 +117,14 @@ t('an event of nearly 16 MiB can be published in every role, and a larger one is
   await assert.rejects(owner.publish('files', file(40 << 20)), /the event for key "ada" is too large/);
 });
 
-t('a value that is too large for its topic or its table names the step and the key', async () => {
-  const large = () => 'x'.repeat(16 << 20);
+async function assertNamesStepAndKey(propagator: 'log' | { use: string; options: object }, bytes: number) {
+  const large = () => 'x'.repeat(bytes);
   const ends = {
     sent: [(values) => values.map(large).to('out'), 'the output of step to in topic out for key "shop" is too large'],
-    kept: [(values) => values.map(large).keep({ name: 'totals' }), 'step totals, key "shop": its value cannot be kept'],
+    kept: [
+      (values) => values.map(large).keep({ name: 'totals' }),
+      /step totals(,| for) key "shop"(: its value cannot be kept| is too large)/,
+    ],
     summed: [
       (values) =>
         values
@@ -129,18 +133,34 @@ t('a value that is too large for its topic or its table names the step and the k
           .to('out'),
       'the state of step sum for key "shop" is too large',
     ],
-  } satisfies Record<string, [(values: Stream<unknown>) => Stream<unknown, unknown>, string]>;
+  } satisfies Record<string, [(values: Stream<unknown>) => Stream<unknown, unknown>, string | RegExp]>;
   const handlers = Object.entries(ends).map(([name, [end]]) =>
     definePipeline(name, (from) => end(from('in').keyBy(() => 'shop'))),
   );
   const { config, ...others } = newOptions();
-  const app = opened(defineApp({ handlers, signals: false, ...others, config: { ...config, topics: { out: {} } } }));
+  const app = opened(
+    defineApp({ handlers, signals: false, ...others, config: { ...config, propagator, topics: { out: {} } } }),
+  );
   await app.publish('in', { type: 'order', partitionkey: 'ada', data: 1 });
   for (const [name, [, message]] of Object.entries(ends)) {
     await app.catchUp(name);
     await eventually(async () => (await app.deadLetters(name)).length > 0);
     assert.match((await app.deadLetters(name))[0]?.cause.message ?? '', message);
   }
+  const file = { type: 'file', partitionkey: 'ada', data: large() };
+  await assert.rejects(app.publish('out', file), /the event for key "ada" is too large/);
+}
+
+t('a value that is too large for its topic or its table names the step and the key', async () => {
+  await assertNamesStepAndKey('log', 16 << 20);
+});
+
+t('on Kafka, a value above eventBytesMax names the step and the key too', async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const ensemble = { replicas: 1, clientPort: 0, inMemory: true, kafkaPort };
+  opened(await start({ config: { ensemble }, log() {} }));
+  const options = { brokers: `127.0.0.1:${kafkaPort}`, eventBytesMax: 20_000 };
+  await assertNamesStepAndKey({ use: 'kafka', options }, 30_000);
 });
 
 t('a test topology keeps the text too', async () => {

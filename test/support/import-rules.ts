@@ -276,6 +276,13 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },
+  // An event that is too large gets the same error as in the event log.
+  {
+    from: 'plugins/propagators/kafka/',
+    areas: ['core/hooks/index.ts', 'core/events/envelope/event-size.ts'],
+    packages: 'dependencies',
+    node: true,
+  },
   { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },
   {
     from: 'examples/agent/test/',

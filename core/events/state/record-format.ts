@@ -16,7 +16,7 @@
 
 import { ownString } from '../../kit/own-string.ts';
 import type { Delivery } from '../contracts.ts';
-import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
+import type { EventInit } from '../envelope/envelope.ts';
 import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
 import {
   canStayText,
@@ -259,7 +259,7 @@ function typeAndKeyOf(record: StoreRecord): readonly [type: string, key: string]
 }
 
 /** Null for any other event, such as a change of an operator's state. */
-export function readStoreEvent({ type, partitionkey, data }: CloudEvent): StoreRecord | null {
+export function readStoreEvent({ type, partitionkey, data }: EventInit): StoreRecord | null {
   if ((type !== WAITING && type !== KEY && type !== NOTE) || partitionkey === undefined) return null;
   const slash = partitionkey.indexOf('/', 2);
   const partition = Number(partitionkey.slice(2, slash));

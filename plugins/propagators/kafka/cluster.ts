@@ -11,6 +11,7 @@
 import { setMaxListeners } from 'node:events';
 import type { Admin, createTopicsV7, describeGroupsV5 } from '@platformatic/kafka';
 import { type BrokerGroups, backoffMs, isError, type StepContext } from 'threadkeeper/plugin';
+import { EventTooLargeError } from '../../../core/events/envelope/event-size.ts';
 import { KafkaClients, kafkaCode, METADATA_AGE_MS } from './client.ts';
 import type { FetchedPartition, Unpacking } from './fetch-response.ts';
 import { ClusterLink } from './link/cluster-link.ts';
@@ -86,6 +87,11 @@ export type CallBroker = <Request extends unknown[], Response>(
 export class KafkaRefusal extends Error {
   override readonly name: string = 'KafkaRefusal';
   readonly retryable: boolean = false;
+}
+
+/** Whether another attempt would fail in the same way. */
+export function isFinal(error: unknown): boolean {
+  return error instanceof KafkaRefusal || error instanceof EventTooLargeError;
 }
 
 export class KafkaCluster {
@@ -373,7 +379,7 @@ export class KafkaCluster {
           return result;
         } catch (error) {
           throwIfAborted();
-          if (error instanceof KafkaRefusal || (isStart && error instanceof TypeError)) throw error;
+          if (isFinal(error) || (isStart && error instanceof TypeError)) throw error;
           if (isStart && isRefusal(kafkaCode(error))) throw this.refusal(this.explain(error));
           onFailure(error);
           this.#onFailure(wait, error);

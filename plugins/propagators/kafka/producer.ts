@@ -13,6 +13,7 @@ import {
   NumericMap,
 } from '@platformatic/kafka';
 import { type CloudEvent, Partitioner, recordToWrite, SerialQueues } from 'threadkeeper/plugin';
+import { EventTooLargeError } from '../../../core/events/envelope/event-size.ts';
 import { type KafkaCluster, KafkaRefusal, kafkaCode, RECENT, type TopicLayout } from './cluster.ts';
 import type { PartitionedRecord } from './partitioned-record.ts';
 import { ProduceRequests, type ProducerIdentity, type Sender } from './produce-requests.ts';
@@ -89,19 +90,22 @@ export class KafkaWriter {
 
   /** Why the event can never be written; null: it can. */
   faultOf(event: CloudEvent): string | null {
-    return this.#faultIn(event, this.#recordOf(event));
+    return this.#sizeErrorOf(event, this.#recordOf(event))?.message ?? this.#faults.get(event) ?? null;
   }
 
-  #faultIn(event: CloudEvent, record: PartitionedRecord): string | null {
+  #sizeErrorOf(event: CloudEvent, record: PartitionedRecord): EventTooLargeError | null {
     const { eventBytesMax } = this.#options;
+    const { topic } = this.#cluster;
     const bytes = bytesOf(record);
-    if (bytes >= this.#refusedBytes) return `it has ${bytes} bytes, which is above the topic's max.message.bytes`;
-    return bytes <= eventBytesMax
-      ? (this.#faults.get(event) ?? null)
-      : `it has ${bytes} bytes, and the option eventBytesMax allows ${eventBytesMax}`;
+    if (bytes < this.#refusedBytes && bytes <= eventBytesMax) return null;
+    const limit =
+      bytes >= this.#refusedBytes
+        ? `which is above the max.message.bytes of topic ${topic}`
+        : `and the option eventBytesMax of topic ${topic} allows ${eventBytesMax}`;
+    return Object.assign(new EventTooLargeError(event, `it has ${bytes} bytes, ${limit}`), { retryable: false });
   }
 
-  /** @param partitionOf  null: by its key @throws KafkaRefusal for an event that can never be written */
+  /** @param partitionOf  null: by its key @throws EventTooLargeError or KafkaRefusal for an event that can never be written */
   async place(
     events: readonly CloudEvent[],
     partitionOf: PartitionOf | null = null,
@@ -110,8 +114,10 @@ export class KafkaWriter {
     for (const event of events) {
       if (encoded.length > 0 && encoded.length % TURN_EVENTS === 0) await new Promise((done) => setImmediate(done));
       const record = this.#recordOf(event);
-      const fault = this.#faultIn(event, record);
-      if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
+      const sizeError = this.#sizeErrorOf(event, record);
+      if (sizeError !== null) throw sizeError;
+      const fault = this.#faults.get(event);
+      if (fault !== undefined) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
       encoded.push({ event, record });
     }
     const { partitions } = await this.#cluster.layout(RECENT);

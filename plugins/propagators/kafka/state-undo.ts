@@ -11,7 +11,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent, Restore, TransactionPart, ZnodeAccess, ZnodeOp } from 'threadkeeper/plugin';
-import { type KafkaCluster, KafkaRefusal, znodesOf } from './cluster.ts';
+import { isFinal, type KafkaCluster, znodesOf } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
 import type { PartitionOf } from './producer.ts';
 import { MOVED_EVENTS } from './reading.ts';
@@ -113,7 +113,7 @@ class PartitionUndo {
     signal.throwIfAborted();
     this.#ready ??= this.#followRestore().catch((error: unknown) => {
       // A refusal stays, because each attempt reads the whole topic.
-      if (!(error instanceof KafkaRefusal)) this.#ready = null;
+      if (!isFinal(error)) this.#ready = null;
       throw error;
     });
     return new Promise((resolve, reject) => {

@@ -16,6 +16,8 @@ import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import { countIn } from '../../../../core/events/records/event-range.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import { placeOfKey } from '../../../../core/events/state/kept-values.ts';
+import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
 import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
 import type { LoggedChanges } from '../tables/table-checkpoints.ts';
 import { type BatchOutput, encodeKept } from './batch-output.ts';
@@ -145,6 +147,11 @@ export class BatchOutcomes {
       const step = steps?.find(({ kind, name }) => change.key.startsWith(`${kind}:${name}:`));
       const owner = step === undefined ? `operator ${change.operator}` : `step ${step.name}`;
       return error.describeAs(`the state of ${owner}`, entryKeyFinders.get(change.operator)?.(change.key));
+    }
+    const record = readStoreEvent(error.event);
+    if (record?.type === 'key' && steps !== undefined) {
+      const { table, key } = placeOfKey(record.key);
+      return error.describeAs(`the kept value of step ${table || 'keep'}`, key);
     }
     const own = emitted.filter(({ event }) => event.id === id && event.partitionkey === partitionkey);
     // One value may have gone to several topics, under the same id.
