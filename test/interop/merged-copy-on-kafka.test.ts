@@ -11,13 +11,16 @@ const t = suite('interop/merged copy on kafka', { timeoutMs: 500_000 });
 const broker = await startApacheKafka();
 const ensemble = await startTestEnsemble({ replicas: 1 });
 const directory = makeTemporaryDirectory('merged-copy-on-kafka');
-const copy = new MergedCopy({
-  cwd: directory.path,
-  config: {
-    ensemble: { connect: `${ensemble.connectString}/app`, name: 'worker', storeDir: 'stores' },
-    propagator: { use: 'kafka', options: { brokers: broker.address, partitions: 1, sessionTimeoutMs: 6000 } },
+const copy = new MergedCopy(
+  {
+    cwd: directory.path,
+    config: {
+      ensemble: { connect: `${ensemble.connectString}/app`, name: 'worker', storeDir: 'stores' },
+      propagator: { use: 'kafka', options: { brokers: broker.address, partitions: 1, sessionTimeoutMs: 6000 } },
+    },
   },
-});
+  { killsInMove: false },
+);
 
 t.after(async () => {
   await copy.close();

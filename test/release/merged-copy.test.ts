@@ -16,8 +16,10 @@ const config = {
 };
 const read = new MergedCopy({ cwd: join(directory.path, 'read'), config });
 const split = new MergedCopy({ cwd: join(directory.path, 'split'), config });
+const keyless = new MergedCopy({ cwd: join(directory.path, 'keyless'), config });
+const lenient = new MergedCopy({ cwd: join(directory.path, 'keyless'), config: { ...config, strict: false } });
 
-t.after.each(async () => void (await Promise.all([read.close(), split.close()])));
+t.after.each(async () => void (await Promise.all([read, split, keyless, lenient].map((one) => one.close()))));
 t.after(() => directory.remove());
 
 t('a start refuses while a group or a tap relies on the topic, and the old release can follow its advice', async () => {
@@ -46,5 +48,34 @@ t('the state of three partitions is joined, and unread events count once, with a
   await (await split.write()).kill();
   await split.upgradeWithKills();
 });
+
+t(
+  'a start refuses if several partitions have state for values without a key, and a new name gets past that',
+  async () => {
+    const old = await keyless.open('old', { hasTap: true });
+    await old.call('start');
+    await keyless.command(old, `events grow totals.merged --partitions 3 --pid ${old.pid}`);
+    for (const data of [1, 2, 3, 4, 5, 6]) await old.call('publish', 'left', { type: 'number', data });
+    await old.call('publish', 'left', { type: 'number', partitionkey: 'a', data: 7 });
+    await old.call('catchUp', 'totals');
+    await old.stop();
+    const refused = await keyless.open('new');
+    const refusal = await refused.call('start').then(String, String);
+    await refused.kill();
+    assert.match(
+      refusal,
+      /totals has state for values without a key.*a new name.*"strict": false.*events forget totals/s,
+    );
+    assert.not.match(refused.output, 'the data has format');
+
+    const renamed = await lenient.open('new', { name: 'sums' });
+    await renamed.call('catchUp', 'sums');
+    await keyless.command(renamed, `events forget totals --yes --pid ${renamed.pid}`, 'new');
+    assert.is(await renamed.call('stateOf', 'sums', 'a'), 7);
+    await renamed.stop();
+    const strict = await keyless.open('new', { name: 'sums' });
+    assert.is(await strict.call('stateOf', 'sums', 'a'), 7);
+  },
+);
 
 t.run();

@@ -241,6 +241,8 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     'plugins/workflow/reader.ts',
     'plugins/workflow/check/snapshot.ts',
   ),
+  // It asks for the keys of a definition's entries before any step exists.
+  appFile('services/upgrade/former-topics.ts', 'plugins/streams/entries.ts'),
   appFile('services/catalog/app-pipelines.ts', 'plugins/workflow/life/expiry.ts'),
   // It starts the app's own thread, which runs another one of it.
   appFile('start/define-app/shared-app.ts', 'runtime/app/start/own-thread/'),
@@ -274,8 +276,6 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     packages: [],
     node: true,
   },
-  { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
-  { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },
   // An event that is too large gets the same error as in the event log.
   {
     from: 'plugins/propagators/kafka/',
@@ -283,6 +283,8 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     packages: 'dependencies',
     node: true,
   },
+  { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
+  { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },
   { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },
   {
     from: 'examples/agent/test/',

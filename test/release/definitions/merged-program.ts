@@ -3,6 +3,7 @@
 import { writeSync } from 'node:fs';
 import type { Plugin, TopicDefinition } from 'threadkeeper/plugin';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { tableMemory } from '../../../runtime/pipelines/streams/tables/table-memory.ts';
 import { importEntry } from '../../support/releases.ts';
 
 const [root = '', json = ''] = process.argv.slice(2);
@@ -17,12 +18,19 @@ function killIf(text: string): void {
   process.kill(process.pid, 'SIGKILL');
 }
 
+// The move of the state logs nothing between its commits, but it makes room after each.
+const makeRoom = tableMemory.makeRoom.bind(tableMemory);
+tableMemory.makeRoom = () => {
+  if (new Error().stack?.includes('move-state')) killIf('a part of the state has moved');
+  return makeRoom();
+};
+
 function add(total: number, value: number): number {
   killIf(`it adds ${value}.`);
   return total + value;
 }
 
-const totals = definePipeline('totals', (from) => {
+const totals = definePipeline(process.env.DEFINITION ?? 'totals', (from) => {
   const both = from(left).merge(from(right));
   both.scan(add, 0).keep();
   return both

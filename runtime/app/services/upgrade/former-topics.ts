@@ -5,9 +5,11 @@
 
 import { type FormerTopic, formerTopicsOf } from '../../../../core/compat/keep-names.ts';
 import { mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
+import { fateOf, keysOfPlaced, LiveEntries } from '../../../../core/events/operators/growth-plan.ts';
+import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { NameProblem, TopicPlace } from '../../../../core/events/plan/catalog.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
-import { groupPath } from '../../../../core/events/topics/names.ts';
+import { groupPath, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import type { CheckedPipeline } from '../../../pipelines/base/config/check-pipelines.ts';
@@ -101,15 +103,40 @@ async function mergeObstacles(stored: StoredTopic, upgrade: Upgrade) {
     }));
   if (!isSplit(stored)) return obstacles;
   const found = `${partitions} partitions`;
-  if (operators.some((step) => flowOf(step).rekeys)) {
-    const why = `${name} gives its values new keys, so each partition has a state of its own for the same key`;
-    const step = `Give the definition a new name, so that it computes its results again, and run "threadkeeper events forget ${name}"`;
+  const why = operators.some((step) => flowOf(step).rekeys)
+    ? `${name} gives its values new keys, so each partition has a state of its own for the same key`
+    : await unjoinableStateOf(stored, upgrade);
+  if (why !== null) {
+    const step = `Give the definition a new name, so that it computes its results again, and start once with "strict": false. Then run "threadkeeper events forget ${name}"`;
     obstacles.push({ expected: `one partition in topic ${topic}: ${why}. ${step}`, found });
   }
   const { growth } = await placementOf(stored, upgrade);
   if (growth !== undefined && growth.to > 1)
     obstacles.push({ expected: `no open growth of topic ${topic}. Start the earlier release until it is done`, found });
   return obstacles;
+}
+
+/**
+ * Values without a key took the partitions in turn, so each has a state of its own for them, and nothing can add up two totals of a `scan`.
+ * @returns which state the join would leave behind, or null
+ */
+async function unjoinableStateOf({ pipeline, place, partitions }: StoredTopic, { topics }: Upgrade) {
+  const { ENTRIES } = await import('../../../../plugins/streams/entries.ts');
+  const { name, storedName } = pipeline.config;
+  const steps = { name: pipeline.operators[0]?.name ?? '', at: 0, operator: ENTRIES, obstacle: null };
+  const keysLeftBy = (change: LoggedChange) =>
+    keysOfPlaced(steps, change).filter(
+      (key) => fateOf(steps, key, change.partition, { from: partitions, to: 1 }) !== 0,
+    );
+  const left = new LiveEntries([steps], (_, change) => change.partition > 0 && keysLeftBy(change).length > 0);
+  await topics.use({ ...place, topic: stateTopicOf(storedName) }, async (topic) => {
+    for await (const events of topic.scan())
+      for (const change of events.map(readStateEvent)) if (change !== null) left.take(change);
+  });
+  const [key] = left.all.flatMap(({ change }) => keysLeftBy(change));
+  if (key === undefined) return null;
+  const owner = key === '' ? 'values without a key' : `key ${JSON.stringify(key)} outside that key's partition`;
+  return `${name} has state for ${owner}, which cannot be joined`;
 }
 
 /** Whether the steps have their state in several partitions. */
