@@ -6,6 +6,7 @@ import type { LagReport } from '#runtime/app/api/requests/event-requests.js';
 import type { GroupMembers } from '#runtime/events/topics/admin/group-members.js';
 import type { GroupSummary } from '#runtime/events/topics/admin/summaries.js';
 import { ask } from './api.js';
+import { Check } from './confirmation.js';
 import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
 import { Action, Badge, Count, Dialog, Field, Heading, Pending, Table } from './widgets.js';
@@ -125,8 +126,11 @@ function Members({ members }: Pick<GroupMembers, 'members'>): JSX.Element {
 function Reset({ topic, group, onDone }: { topic: string; group: string; onDone: () => void }): JSX.Element {
   const [to, setTo] = useState<string>(PLACES[0]);
   const [where, setWhere] = useState('');
+  const [keepState, setKeepState] = useState(false);
+  const { answer: lags } = useAnswer<readonly LagReport[]>('events.lag', {});
+  const isPipeline = lags?.some((one) => one.isPipeline && one.group === group && one.topic === topic) === true;
   const reset = async (): Promise<void> => {
-    await ask('events.seek', { topic, group, to: placeOf(to, where) });
+    await ask('events.seek', { topic, group, to: placeOf(to, where), keepState });
     onDone();
   };
   return (
@@ -135,6 +139,13 @@ function Reset({ topic, group, onDone }: { topic: string; group: string; onDone:
       <Field label="Continue at" value={to} onValue={setTo} list={PLACES} />
       {to === 'an offset' && <Field label="Offset" type="number" value={where} onValue={setWhere} />}
       {to === 'a time' && <Field label="Time" type="datetime-local" value={where} onValue={setWhere} />}
+      {isPipeline && (
+        <Check
+          isOn={keepState}
+          onChange={setKeepState}
+          label="Go back even if the pipeline's state then counts events twice (--keep-state)"
+        />
+      )}
       <Action kind="danger" act={reset}>
         Reset
       </Action>

@@ -4,6 +4,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Page } from 'playwright-core';
+import { defineHandler } from 'threadkeeper/plugin';
 import { eventually } from '../support/eventually.ts';
 import { assert } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
@@ -127,6 +128,35 @@ changes('a group goes on where it is sent', async () => {
   await eventually(() => consumer.lag >= 3);
   await consumer.close();
   await page.context().close();
+});
+
+changes('a pipeline with state goes back only once you tick the box that the refusal names', async () => {
+  const counter = defineHandler({
+    name: 'counter',
+    state: true,
+    create: () => ({ handle: (_, { state }) => ({ state: Number(state ?? 0) + 1 }) }),
+  });
+  const { runtime, address } = await servePage({
+    ensemble: { inMemory: false, dataDir: join(directory, 'counter') },
+    pipelines: [
+      { name: 'counter', topic: 'clicks', propagator: { use: 'log' }, handler: { use: counter, threads: 0 } },
+    ],
+  });
+  try {
+    await runtime.publish('clicks', { type: 'click', partitionkey: 'ada' });
+    await runtime.catchUp('counter');
+    const page = await looking.at(`${address}#/groups?topic=clicks&group=counter`);
+    await page.getByRole('button', { name: 'Reset offsets' }).click();
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('button', { name: 'Reset' }).click();
+    await dialog.getByText(/counter was not moved.*--keep-state/).waitFor();
+    await dialog.getByRole('checkbox', { name: '--keep-state' }).check();
+    await dialog.getByRole('button', { name: 'Reset' }).click();
+    await eventually(async () => (await runtime.stateOf('counter', 'ada')) === 2);
+    await page.context().close();
+  } finally {
+    await runtime.close();
+  }
 });
 
 changes('a configuration is planned, applied and taken back', async () => {

@@ -160,7 +160,10 @@ export const EVENT_REQUESTS = {
     async (params, { host }) => {
       const { topic, to, keepState } = params;
       // After a rename, the pipeline's name would create a group that nothing reads.
-      const pipeline = host.pipelines.config.pipelines.find((one) => one.name === params.group && one.topic === topic);
+      const readers = host.pipelines.config.pipelines.filter((one) => one.topic === topic);
+      const pipeline =
+        readers.find(({ name }) => name === params.group) ??
+        readers.find(({ storedName }) => storedName === params.group);
       const group = pipeline?.storedName ?? params.group;
       const ofMerge = await seekMerge(host.pipelines, { topic, group, to, keepState });
       if (ofMerge !== null) return ofMerge;
