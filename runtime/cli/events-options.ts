@@ -121,7 +121,7 @@ function declareMove(events: Command, run: RunCommand): void {
       wholeNumber({ min: 1, max: TOPIC_PARTITIONS_MAX }),
     )
     .addOption(
-      new Option('--abort', 'give up a move of all topics, and continue on the old side').conflicts([
+      new Option('--abort', 'give up a move, and continue on the old side').conflicts([
         'to',
         'from',
         'registry',

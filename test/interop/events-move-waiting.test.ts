@@ -44,7 +44,10 @@ async function restart(propagator: unknown, ...flags: readonly string[]): Promis
   const file = join(place.path, 'rc.json');
   const handler = { use: 'log', threads: 0, options: { text: 'handled {id}' } };
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(place.path, 'data') };
-  writeFileSync(file, JSON.stringify({ ensemble, pipelines: [{ name, topic: name, propagator, handler }] }));
+  writeFileSync(
+    file,
+    JSON.stringify({ ensemble, strict: false, pipelines: [{ name, topic: name, propagator, handler }] }),
+  );
   running = await startThreadkeeper([file, ...flags]);
 }
 
@@ -93,6 +96,8 @@ t('they still wait after a move that was given up once and then repeated', async
   await restart(onKafka());
   await assertAllWait();
 
+  await restart(LOG, '--no-pipelines');
+  await askAdmin(port(), 'events.abortMove');
   await restart(LOG);
   await delayMore();
   for (const topic of [name, `${name}.state`]) await move(topic, '--to');

@@ -626,10 +626,31 @@ t('one moved topic is closed once its pipeline reads Kafka, and no command shows
       assert.match(await events(...words), /^1 threadkeeper: topic orders has moved to kafka:/);
     assert.match(await events('topics'), /^orders +moved to kafka:/m);
   }
+  await assert.rejects(restart('log'), /the event log lacks the events.*events move --abort/s);
+  await restart('log', { pipelines: false });
+  assert.match(await events('move', '--abort'), /^0 back on the old side: orders/);
   await restart('log');
-  assert.match(lines.join('\n'), /topic orders: the event log is in use again/);
   assert.is((await writeHere('orders'))?.errorCode, 0);
 });
+
+t(
+  'a start on the event log is refused until one moved topic is back, by the command that the refusal names',
+  async () => {
+    flow = { topics: { orders: { partitions: 1, retentionMs: 3_600_000 } } };
+    await restart('log');
+    await app.publish('orders', event('both'));
+    await events('move', 'orders', '--to', `kafka://${broker}`);
+    await restart('kafka');
+    await app.publish('orders', event('there'));
+    const refusal = await restart('log').then(String, String);
+    const [, command = ''] = /--no-pipelines.*?run "threadkeeper events ([^"]+)"/s.exec(refusal) ?? [];
+    await restart('log', { pipelines: false });
+    assert.match(await events(...command.split(' ')), /^0 /, refusal);
+    await restart('log');
+    const stored = await events('tail', 'orders', '--from', 'start');
+    assert.equal(stored.match(/"(both|there)"/g), ['"both"', '"there"']);
+  },
+);
 
 t('a move back of one topic refuses events that Kafka lacks before it writes', async () => {
   flow = { topics: { orders: { partitions: 1, retentionMs: 3_600_000 } } };

@@ -1,7 +1,7 @@
 /**
  * Which side has a topic that `events move` has copied, so that it is never read and written on both.
  *
- *     events move TOPIC   copied ──a start on Kafka──▶ switched ──a start on the log──▶ copied
+ *     events move TOPIC   copied ──a start on Kafka──▶ switched ──`--from` or `--abort`──▶ copied
  *     events move --all   closing ──the last copy──▶ closed ──a start on the new side──▶ moved
  *                         any of the three ──`--abort` on the old side──▶ moved, the other way
  *
@@ -59,22 +59,31 @@ export function unfinishedTopics(moves: TopicMoves, sides: TopicSides): readonly
   return topicsWhere(moves, ({ to, step }, topic) => step === 'closing' && sides.get(topic) === to);
 }
 
+/** The single topics that the configuration has in the event log again, although Kafka may have got more events since their copy. */
+export function staleTopics(moves: TopicMoves, sides: TopicSides): readonly string[] {
+  return topicsWhere(moves, ({ step }, topic) => step === 'switched' && sides.get(topic) === 'log');
+}
+
 /** The moves once a process runs this configuration. */
 export function afterStart(moves: TopicMoves, sides: TopicSides): TopicMoves {
   const arrived = topicsWhere(moves, ({ to, step }, topic) => step === 'closed' && sides.get(topic) === to);
   const hasArrived = arrived.length > 0 && heldTopics(moves, sides).length === 0;
   return mapMoves(moves, (move, topic) => {
     if (isOfAll(move)) return move.step === 'closed' && hasArrived ? { ...move, step: 'moved' } : move;
-    if (sides.get(topic) === 'log') return { ...move, step: 'copied' };
+    if (sides.get(topic) === 'log') return move;
     return sides.get(move.name) === 'kafka' ? { ...move, step: 'switched' } : move;
   });
 }
 
-/** The moves after `--abort`: each topic stays where the configuration has it. Topics that it does not name return too. */
+/**
+ * The moves after `--abort`: each topic stays where the configuration has it. Topics that it does not name return too.
+ * Single topics return only in a process without pipelines, because no other can start with them on the old side.
+ */
 export function afterAbort(moves: TopicMoves, sides: TopicSides): TopicMoves {
   const held = new Set(heldTopics(moves, sides));
   const left = new Set([...held].map((topic) => moves.get(topic)?.to));
   return mapMoves(moves, (move, topic) => {
+    if (move.step === 'switched' && sides.size === 0) return { ...move, step: 'copied' };
     const returns = sides.has(topic) ? held.has(topic) : isPending(move) || (isOfAll(move) && left.has(move.to));
     return returns ? { ...move, to: otherSide(move.to), step: 'moved' } : move;
   });

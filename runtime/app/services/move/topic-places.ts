@@ -9,6 +9,7 @@ import {
   heldTopics,
   placeOf,
   type Side,
+  staleTopics,
   type TopicMoves,
   type TopicSides,
   topicsWhere,
@@ -106,14 +107,8 @@ export class TopicPlaces {
     const before = await this.read();
     const moves =
       before.size === 0 ? before : await this.change(pipelines, (known) => afterStart(known, sides), { drainMs: 0 });
-    const { log } = this.#options;
-    const [arrived, returned] = [stepped(before, moves, 'moved'), stepped(before, moves, 'copied')];
-    if (arrived.length > 0) log('info', `the move of ${listed(arrived)} is complete`);
-    if (returned.length > 0)
-      log(
-        'warn',
-        `${listed(returned)}: the event log is in use again, without what only Kafka has got since the last events move`,
-      );
+    const arrived = stepped(before, moves, 'moved');
+    if (arrived.length > 0) this.#options.log('info', `the move of ${listed(arrived)} is complete`);
     if (this.#options.eventLog !== null) await this.#findNamesakes(pipelines, moves);
   }
 
@@ -122,7 +117,8 @@ export class TopicPlaces {
     const sides = sidesOf(pipelines.config);
     const before = await this.read();
     const moves = await this.change(pipelines, (known) => afterStart(afterAbort(known, sides), sides));
-    return topicsWhere(moves, ({ to }, topic) => to !== before.get(topic)?.to);
+    const turned = topicsWhere(moves, ({ to }, topic) => to !== before.get(topic)?.to);
+    return [...turned, ...stepped(before, moves, 'copied')];
   }
 
   /** @throws RangeError during a move, whose two sides must keep the same partitions */
@@ -236,7 +232,7 @@ interface MovesCheck {
   readonly at: 'start' | 'reload';
 }
 
-/** Compares the propagators with the stored moves. A start may name a closed side, and is then held. @throws ConfigError */
+/** Compares the propagators with the stored moves. A start may name a side that `--all` has closed, and is then held. @throws ConfigError */
 export async function checkMoves(config: Config, { znodes, origin, at }: MovesCheck): Promise<void> {
   const sides = sidesOf(config);
   if (sides.size === 0) return;
@@ -253,7 +249,21 @@ export async function checkMoves(config: Config, { znodes, origin, at }: MovesCh
       'the new value',
     );
   }
+  const stale = staleTopics(moves, sides);
+  if (stale.length > 0) refuse(staleRefusal(stale, moves), 'log');
   if (held.length > 0) refuse(`the side that events move has taken ${listed(held)} to`, 'the old side');
+}
+
+function staleRefusal(stale: readonly string[], moves: TopicMoves): string {
+  const commands = [...moves]
+    .filter(([topic]) => stale.includes(topic))
+    .map(([topic, { address, name }]) => {
+      const from = name === topic ? address : address.replace(/(?=\?)|$/, `/${name}`);
+      return `"threadkeeper events move ${topic} --from ${from}"`;
+    });
+  const why = `kafka for ${listed(stale)}, because the event log lacks the events that Kafka has got since the move`;
+  const back = `To move back, start with --no-pipelines (pipelines: false), and run ${commands.join(' and ')}`;
+  return `${why}. ${back}. To do without those events, start in the same way, and run "threadkeeper events move --abort". After either, start once with "strict": false`;
 }
 
 /** With the topics that pipelines create for themselves. */

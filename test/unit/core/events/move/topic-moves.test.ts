@@ -6,6 +6,7 @@ import {
   isLogClosed,
   parseMoves,
   type Side,
+  staleTopics,
   type TopicMove,
   type TopicMoves,
   unfinishedTopics,
@@ -56,7 +57,10 @@ t('the copy of one topic follows the configuration, under its name in Kafka', ()
   assert.equal(afterStart(copied, sides({ a: 'log', b: 'kafka' })), copied);
   const switched = afterStart(copied, sides({ b: 'kafka' }));
   assert.is(shown(switched), 'a switched kafka');
-  assert.equal(afterStart(switched, sides({ a: 'log' })), copied);
+  assert.equal(afterStart(switched, sides({ a: 'log' })), switched);
+  assert.equal([staleTopics(switched, sides({ a: 'log' })), staleTopics(copied, sides({ a: 'log' }))], [['a'], []]);
+  assert.equal(afterAbort(switched, sides({ other: 'log' })), switched);
+  assert.equal(afterAbort(switched, sides({})), copied);
 });
 
 t('the znode is read as it was written, and anything else is refused by name', () => {
