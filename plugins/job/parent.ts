@@ -16,7 +16,7 @@ export function noteOwner({ record: { job } }: Turn, start: CloudEvent, caller: 
 export function awaitEnd(turn: Turn, cancel: CloudEvent, caller: string | null, { isPaused = false }): void {
   const { job } = turn.record;
   if (job === undefined || !isSameChild(cancel, job.start.event)) {
-    turn.replies.push(noChild(caller));
+    turn.replies.push(noChild(caller, cancel, turn.nowMs, Math.min(...Object.values(turn.rules.keepMs))));
     return;
   }
   if (caller === null) return;

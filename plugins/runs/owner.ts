@@ -9,7 +9,7 @@
  */
 
 import { type CloudEvent, type LaterReply, RequestError } from '../../core/hooks/index.ts';
-import { errorOf } from './errors.ts';
+import { errorOf, NO_REPLY_CODE } from './errors.ts';
 
 /** The names of a notice's cause. A job that has used up its attempts sends `failedJob` to any workflow that waits for it. */
 export const NOTICES = { held: 'HeldChild', resumed: 'ResumedChild', failedJob: 'FailedJob' } as const;
@@ -17,7 +17,7 @@ export const NOTICES = { held: 'HeldChild', resumed: 'ResumedChild', failedJob: 
 /** The name of the cause with which a cancelled job says that an attempt may have had its effect. */
 export const INTERRUPTED_JOB = 'InterruptedJob';
 
-/** The name of the cause with which a key says that it no longer knows how a replaced child has ended. */
+/** The name of the cause with which a key says that it no longer knows how a replaced or expired child has ended. */
 export const FORGOTTEN_CHILD = 'ForgottenChild';
 
 /** The name of the cause with which a key says that it has no trace of a child. */
@@ -68,8 +68,19 @@ export function noticeTo(to: string, whyHeld: string | undefined): LaterReply {
   return { to, error: Object.assign(new RequestError('dead-letter', message), { cause }) };
 }
 
-/** The reply to a parent whose child was erased, has expired, or has never begun. */
-export function noChild(to: string | null): LaterReply {
+export function forgottenError(message: string): RequestError {
+  const cause = errorOf({ name: FORGOTTEN_CHILD, message, code: NO_REPLY_CODE });
+  return Object.assign(new RequestError('failed', message), { cause });
+}
+
+/**
+ * The reply to a parent whose child was erased, has expired, or has never begun.
+ * @param cancel  has the time of the child's start in `workflowsincems`, if an undo depends on its outcome
+ */
+export function noChild(to: string | null, cancel: CloudEvent, nowMs: number, keepMs: number): LaterReply {
+  const mayHaveExpired = Math.max(0, nowMs - Number(cancel.workflowsincems)) >= keepMs;
+  if (mayHaveExpired)
+    return { to, error: forgottenError('it may have outlived its keepMs, and its key no longer knows how it ended') };
   const message = 'its key has no such run';
   const cause = errorOf({ name: UNKNOWN_CHILD, message });
   return { to, error: Object.assign(new RequestError('cancelled', message), { cause }) };

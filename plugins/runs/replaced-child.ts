@@ -6,10 +6,12 @@
 import { type CloudEvent, type Entries, type LaterReply, RequestError } from '../../core/hooks/index.ts';
 import { repliesWith } from './callers.ts';
 import type { RunOutcome } from './commands.ts';
-import { errorOf, NO_REPLY_CODE } from './errors.ts';
+import { errorOf } from './errors.ts';
 import { findIdentity, isComplete, type KeyStarts } from './known-starts.ts';
 import { outcomeEntry } from './outcomes.ts';
-import { FORGOTTEN_CHILD, interruption } from './owner.ts';
+import { forgottenError, interruption } from './owner.ts';
+
+const REPLACED = 'later runs have replaced it, and its key no longer knows how it ended';
 
 interface ParentRequest {
   readonly event: CloudEvent;
@@ -32,17 +34,11 @@ export async function repliesForReplaced(key: KeyStarts, request: ParentRequest)
   if (to === null) return [];
   const outcome = known && (await entries.get<RunOutcome>(outcomeEntry(known.run)));
   if (outcome?.status === 'done') return repliesWith(outcome.value, [to]);
-  return [{ to, error: outcome === undefined ? forgottenError() : errorIn(outcome) }];
+  return [{ to, error: outcome === undefined ? forgottenError(REPLACED) : errorIn(outcome) }];
 }
 
 export function errorIn({ status, error = status, failure, stack, isInterrupted }: RunOutcome): RequestError {
   if (status === 'cancelled')
     return Object.assign(new RequestError('cancelled', error), isInterrupted && { cause: interruption() });
   return Object.assign(new RequestError('failed', error), failure && { cause: errorOf(failure, stack) });
-}
-
-function forgottenError(): RequestError {
-  const message = 'later runs have replaced it, and its key no longer knows how it ended';
-  const cause = errorOf({ name: FORGOTTEN_CHILD, message, code: NO_REPLY_CODE });
-  return Object.assign(new RequestError('failed', message), { cause });
 }

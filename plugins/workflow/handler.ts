@@ -44,6 +44,7 @@ import { orphanCancels, recordOutcome } from './life/task-outcomes.ts';
 import { takeFailedTimer, takeTimer } from './life/timers.ts';
 import { Turn } from './life/turn.ts';
 import { awaitNextUndoAttempt, findUndo } from './life/undo.ts';
+import { giveUpKept } from './life/unread-events.ts';
 import { type CachedRun, RunCache } from './replay/cache.ts';
 import type { Workflow } from './replay/replay.ts';
 import { errorOfHold, watchEnds } from './reports.ts';
@@ -107,7 +108,8 @@ export class WorkflowHandler {
   async onTimer(timer: Timer, call: HandlerCall): Promise<TypedResult> {
     const state = stateIn(call);
     if (state === undefined) return FORGOTTEN;
-    if (hasEnded(state) && timer.name === 'forget') return FORGOTTEN;
+    if (hasEnded(state) && timer.name === 'forget')
+      return isHead(state) && state.earlyCount ? await this.#turn(call, giveUpKept) : FORGOTTEN;
     return await this.#turn(call, (turn) => takeTimer(turn, timer, commandOfTimer(timer)));
   }
 

@@ -3,6 +3,7 @@
  * fails that comparison, and so does an entry that it no longer needs. Empty the list after a release.
  */
 
+import type { Lines } from './behaviour/trace.ts';
 import type { IntendedChange } from './intended-change.ts';
 
 export const INTENDED_CHANGES: readonly IntendedChange[] = [
@@ -50,6 +51,10 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     behaviour: { programs: ['stored-workflows'], correct: (lines) => lines.map(withoutOldRules) },
   },
   {
+    change: 'It used to end without that undo',
+    behaviour: { programs: ['stored-workflows'], correct: withStartTimeInCancels },
+  },
+  {
     change: "An event becomes a dead letter if it comes after its run's end",
     behaviour: {
       programs: ['workflows', 'handovers'],
@@ -58,6 +63,13 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     },
   },
 ];
+
+/** A parent's cancel says when it has started the child, which is the first of that key's records. */
+function withStartTimeInCancels(records: Lines): Lines {
+  const sinceMs = Date.parse(/"time":"([^"]+)"/.exec(records[0] ?? '')?.[1] ?? '');
+  const inCancel = /(?<="withdraws":"\w+","workflowcall":"\w+",)(?=.*"data":\{"undo":true\})/;
+  return records.map((record) => record.replace(inCancel, `"workflowsincems":"${sinceMs}",`));
+}
 
 /** The record of a failed job loses its only timer, and with it the time at its start. */
 function withoutExpiryOfFailedJob(record: string): string {

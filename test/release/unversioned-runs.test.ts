@@ -1,5 +1,5 @@
 // timeout: 900s
-/** The runs that the last release has left of a workflow without a `version`. */
+/** The runs that the last release has left of a workflow without a `version`, and its failed jobs. */
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,6 +12,8 @@ import { builtRelease, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
+import { jobsOf } from './failed-job-app.ts';
+import { tripOf } from './rewound-app.ts';
 import { type KillPoint, orderOf } from './unversioned-app.ts';
 
 const t = suite('release/unversioned-runs', { timeoutMs: 400_000 });
@@ -99,5 +101,60 @@ for (const propagator of ['log', 'kafka'])
       assert.is(all.filter((line) => line.startsWith('charge')).length, 5);
     },
   );
+
+async function writeRetriedRuns(propagator: string) {
+  const options = await optionsOn(propagator);
+  const main = join(import.meta.dirname, 'rewound-app.js');
+  const { exitCode, stderr } = await runThreadkeeper([OLD, JSON.stringify(options)], { cwd: options.cwd, main });
+  assert.is(exitCode, 0, stderr);
+  const world = { cwd: options.cwd, isUpgraded: true, retried: { has: () => true } };
+  return { options, trip: await tripOf(THIS_CHECKOUT, world) };
+}
+
+/** A stop may repeat an effect, but only with the same idempotency key. */
+function effectsOf(cwd: string, key: string): string {
+  const lines = new Set(readFileSync(join(cwd, 'effects'), 'utf8').trim().split('\n'));
+  const effects = Array.from(lines, (line): string[] => JSON.parse(line));
+  return effects.flatMap(([of, what]) => (of === key ? what : [])).join(' ');
+}
+
+for (const propagator of ['log', 'kafka'])
+  t(`on ${propagator}, a retry of a failed run finishes, wherever the upgrade has interrupted it`, async () => {
+    const { options, trip } = await writeRetriedRuns(propagator);
+    const undone = 'quote charge hotel vacate refund';
+    assert.is(effectsOf(options.cwd, 'resetting'), undone);
+    const app = defineApp({ ...options, handlers: [trip], log() {} });
+    cleanUps.push(() => app.stop());
+    const trips = runsOf(app, trip);
+    assert.is(await trips.result('requested'), 'early');
+    for (const key of ['waiting', 'repeating', 'resetting']) {
+      await trips.send(key, 'approved', key);
+      assert.is(await trips.result(key), key);
+    }
+    const repeated = `${undone} charge hotel flight`;
+    for (const key of ['requested', 'waiting', 'repeating', 'resetting'])
+      assert.is(effectsOf(options.cwd, key), repeated, key);
+
+    await trips.cancel('waiting/cancelled');
+    await assert.rejects(trips.result('waiting/cancelled'), /cancelled/);
+    assert.is(effectsOf(options.cwd, 'waiting/cancelled'), `${repeated} vacate refund`);
+    assert.equal(await app.deadLetters('trip'), []);
+  });
+
+t("a failed job stays, although the week's timer that is stored with it has fired", async () => {
+  const options = await optionsOn('log');
+  const main = join(import.meta.dirname, 'failed-job-app.js');
+  const written = await runThreadkeeper([OLD, JSON.stringify(options)], { cwd: options.cwd, main });
+  assert.match(written.stdout, /bounced.*bounced/s, written.stderr);
+  const [mail, note] = await jobsOf(THIS_CHECKOUT, true);
+  const app = defineApp({ ...options, handlers: [mail, note], log() {} });
+  cleanUps.push(() => app.stop());
+  await eventually(async () => (await runsOf(app, note).get('k')) === undefined, WITHIN);
+  await eventually(async () => (await collect(app.states('mail'))).every(({ timers }) => timers.length === 0), WITHIN);
+  const mails = runsOf(app, mail);
+  assert.is((await mails.get('k'))?.status, 'failed');
+  await mails.retry('k');
+  assert.is(await mails.result('k'), 'sent');
+});
 
 t.run();

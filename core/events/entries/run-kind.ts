@@ -140,7 +140,7 @@ export interface RunExpiry {
   readonly keepMs: Readonly<Record<'done' | 'failed', number>>;
   /** When that timer is due by these times. Undefined unless the key's run has ended. */
   dueMsOf(key: ViewedKey): number | undefined;
-  /** Whether the run may have to stay beyond a timer that earlier code has set. Its handler then decides. */
+  /** Whether the run has unread events, or may have to stay beyond a timer that earlier code has set. Its handler then decides. */
   isKept?(key: ViewedKey): boolean;
   /** Undefined unless the key's run has ended, and its handler has nothing left to do but delete it. */
   endedAtMsOf(key: ViewedKey): number | undefined;

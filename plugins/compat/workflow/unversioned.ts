@@ -9,14 +9,7 @@ import type { Timer } from '../../../core/hooks/index.ts';
 import type { WorkflowRun } from '../../runs/run-state.ts';
 import type { RunHead } from '../../workflow/stored/head.ts';
 import type { Run } from '../../workflow/stored/run.ts';
-import { beginFailure, withdrawReturn } from '../../workflow/stored/transitions.ts';
-
-interface OldHead extends RunHead {
-  /** `requested`: it was to be rewound after its undo. `resetting`: a rewind had reset only some of its steps. */
-  readonly retry?: 'requested' | 'resetting' | undefined;
-}
-
-const HALF_REWOUND = 'the run had failed, and the upgrade to 0.2 has interrupted its retry: start a new run';
+import { withdrawReturn } from '../../workflow/stored/transitions.ts';
 
 /** The labels of a run that a dead letter has stopped. It has no next turn, and would never get those of a held run. */
 export const STOPPED_LABELS = { waitsFor: 'a redrive' } as const;
@@ -39,16 +32,10 @@ export function currentWholeRun(run: WorkflowRun): WorkflowRun {
 
 /** Call it before anything else changes the run. */
 export function giveVersion(run: Run): void {
-  const head: OldHead = run.head;
+  const { head } = run;
   if (!isUnversioned(head)) return;
-  const { retry } = head;
-  Object.assign(head, currentHead(head), { retry: undefined });
+  Object.assign(head, currentHead(head));
   if (head.stuck !== undefined && run.result === undefined) withdrawReturn(head);
-  // Its other steps are undone, and would give `run` their results as if they were not.
-  if (retry === 'resetting') {
-    withdrawReturn(head);
-    if (head.undoing === undefined) beginFailure(head, { error: HALF_REWOUND });
-  }
 }
 
 /** Whether the timer is the redriven dead letter that has stopped the run. It then counts as a retry, as that letter has promised. */

@@ -2,6 +2,7 @@
 
 import { RequestError } from '../../../core/hooks/index.ts';
 import type { RunHost } from '../../../core/hooks/run-host.ts';
+import { withdrawRewind } from '../../compat/workflow/rewinds.ts';
 import { type Cancel, type Command, type Conditions, isLater } from '../../runs/commands.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { taskNameOf } from '../stored/records.ts';
@@ -49,7 +50,8 @@ function cancel(turn: Turn, command: Cancel): boolean {
   const action = skipsUndo ? run.row.skipUndo : run.row.cancel;
   const why = skipsUndo ? `${command.why} without undo` : command.why;
   abortMarkedSteps(turn);
-  if (action === null) return false;
+  const hadRewind = withdrawRewind(head);
+  if (action === null) return hadRewind;
   if (action === 'cancel') cancelOpenRun(turn, why);
   else cancelEnding(head, why);
   if (skipsUndo) skipUndos(head);

@@ -27,6 +27,7 @@ export function expiryOf(keepMs = Infinity): RunExpiry {
       if (!hasEnded(state)) return undefined;
       return Math.max(state.endedAtMs ?? Infinity, refusedAtMs ?? 0) + keepMs;
     },
+    isKept: ({ state }) => isHead(state) && state.earlyCount !== undefined,
     endedAtMsOf,
     originOf({ entries }) {
       const { partition, offset, event } = entries.get<StoredStart>('start') ?? {};

@@ -1,6 +1,7 @@
 /** Ends a run that has returned, has failed or is cancelled. That may take many turns, and each goes through the stages from the top. */
 
 import { isPendingEmit } from '../../compat/workflow/formats.ts';
+import { beginRewind } from '../../compat/workflow/rewinds.ts';
 import { idOf, ON_FAILURE } from '../../runs/run-state.ts';
 import { recordEmits, recordRequests } from '../replay/record.ts';
 import type { Replay } from '../replay/replay.ts';
@@ -103,6 +104,10 @@ async function undoSteps(turn: Turn): Promise<boolean> {
 
 async function end(turn: Turn): Promise<void> {
   const { head, nowMs, early } = turn.run;
+  if (beginRewind(turn.run)) {
+    turn.cached.startOver();
+    return turn.wakeBy(nowMs);
+  }
   const isSettled = early.size === 0 || (await settleUnread(turn));
   if (!isSettled) return;
   endRun(head, nowMs);

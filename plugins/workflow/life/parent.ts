@@ -17,8 +17,9 @@ const PAUSE_LOOK_MS = 30_000;
 
 /** The parent's cancel gets its reply once the run has ended, as a start does. */
 export async function obeyParent(turn: Turn, cancel: Command, event: CloudEvent, caller: string | null): Promise<void> {
-  const { head, start } = turn.run;
-  if (!isSameChild(event, start?.event)) return void turn.replies.push(noChild(caller));
+  const { head, start, nowMs } = turn.run;
+  if (!isSameChild(event, start?.event))
+    return void turn.replies.push(noChild(caller, event, nowMs, turn.workflow.keepMs));
   if (event.workflowcall === 'retry') await obey(turn, { type: 'retry', conditions: {} });
   await obey(turn, cancel);
   addCaller(turn, caller, event);

@@ -8,6 +8,7 @@
  * Each of them stops when the commit is full, and the timer `continue` then brings the next turn.
  */
 
+import { passRewind } from '../../compat/workflow/rewinds.ts';
 import { stopChild } from '../steps/child.ts';
 import type { Run } from '../stored/run.ts';
 import { endDelay } from '../stored/transitions.ts';
@@ -20,7 +21,7 @@ export async function proceed(turn: Turn): Promise<void> {
   if (run.isStopped) return cancelTimedOutChildren(turn);
   timers.forget = null;
   turn.wakeAtMs = Infinity;
-  if (passDelay(turn)) {
+  if (run.giveUpPassedOver() && passDelay(turn) && passRewind(run)) {
     if (nextMoveOf(run) === 'advance') await advance(turn);
     if (nextMoveOf(run) === 'finish') await finish(turn);
   }

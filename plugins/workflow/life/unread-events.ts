@@ -35,6 +35,15 @@ export async function settleUnread(turn: Turn): Promise<boolean> {
   return await planFromOldest(turn, passing);
 }
 
+/** An ended run may keep events for a child that has never come. Call it instead of deleting the key, which the next timer does. */
+export function giveUpKept({ run, timers }: Turn): void {
+  for (const early of run.early.values()) {
+    if (run.isFull) break;
+    run.giveUp(early, `event ${JSON.stringify(early.event.type)} is unread: no further run has started within keepMs`);
+  }
+  timers.forget = { at: run.nowMs };
+}
+
 /** The events that were meant for this run, and not for the next. */
 function unreadIn({ early, extras }: Run): StoredEvent[] {
   return [...early.values()].filter(({ number }) => number < (extras.next?.number ?? Infinity));

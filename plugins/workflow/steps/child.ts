@@ -204,7 +204,7 @@ export function reportUnknownChild({ head }: Run, record: StoredStep, { error }:
   if (propertiesOf(error?.cause).name !== UNKNOWN_CHILD || !record.hasUndo || head.skipsUndo) return;
   const { key, topic } = record.child ?? {};
   const why = `key ${JSON.stringify(key)} of ${topic} has no such run`;
-  const advice = 'It has never begun, was erased, or has outlived its keepMs. If it had finished, undo it yourself';
+  const advice = 'It has never begun, or you have erased or removed it. If it had finished, undo it yourself';
   warn('unknown child', `the undo of ${labelOf(record)} does not run, because ${why}. ${advice}`);
 }
 
@@ -265,7 +265,8 @@ function sendCancel(run: Run, record: StoredStep, stop: ChildStop): void {
   record.dueAtMs = run.nowMs + RESPONSE_WAIT_MS;
   // Nobody needs its dead letter any more. The cancel follows once that is discarded.
   if (hasLetter) return run.redriveTask(record, false);
-  const cancel = { ...cancelOf(child, { undo: !head.skipsUndo }), workflowcall };
+  const since = record.hasUndo && !head.skipsUndo && { workflowsincems: String(record.startedAtMs) };
+  const cancel = { ...cancelOf(child, { undo: !head.skipsUndo }), workflowcall, ...since };
   const event = start === undefined ? cancel : withTraceOf(start.event, cancel);
   const idFrom = causeIn(head, digestOf(childIdOf(child), stop.sent));
   const request = { topic: child.topic, event, idFrom, pipeline: record.child?.pipeline, staysOpen: true };

@@ -74,7 +74,7 @@ export interface StoredStep extends StepRecord, TaskOwner, StoredFailure {
   throwsIfExhausted?: true;
   /** It has failed by using up its attempts. */
   isExhausted?: true;
-  /** Gives it new ids: for `onFailure`, and for a step that a rewind has reset (see compat/workflow/unversioned.ts). */
+  /** Gives it new ids: for `onFailure`, and for a step that a rewind has reset (see compat/workflow/rewinds.ts). */
   round?: number | undefined;
   /** A rewind has reset it, and `run` has not asked for it since. */
   isReset?: true;

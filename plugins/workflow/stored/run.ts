@@ -82,6 +82,8 @@ export class Run {
   #measured: { readonly result: unknown; readonly bytes: number } | undefined;
   /** The entries of a replaced run that are still stored. */
   readonly #leftovers: string[] = [];
+  /** The events that a replaced run has kept, and that its successor does not get. The oldest first. */
+  readonly #passedOver: StoredEvent[] = [];
 
   static empty(workflow: string): Run {
     return new Run(emptyHead(workflow), []);
@@ -96,6 +98,7 @@ export class Run {
       else if (name === 'result') this.result = value as Run['result'];
       else if (['shown', 'first', 'next', 'starts'].includes(name)) Object.assign(this.extras, { [name]: value });
       else if (name.startsWith(KNOWN_EVENT_PREFIX)) this.knownEvents.load(name, value as KnownEvent);
+      else if (isLeftover(head, name) && name.startsWith('early/')) this.#passedOver.push(value as StoredEvent);
       else if (isLeftover(head, name)) this.#leftovers.push(name);
       else if (name.startsWith('step/')) this.#index(value as StoredStep);
       else if (name.startsWith('early/')) this.early.set((value as StoredEvent).number, value as StoredEvent);
@@ -187,7 +190,7 @@ export class Run {
       if (early.number > earlyUpTo) addBytes(this.head, sizeOf(early.event));
       else {
         this.early.delete(early.number);
-        this.#leftovers.push(entryName('early', early));
+        this.#passedOver.push(early);
       }
     }
     this.setResult(undefined);
@@ -290,6 +293,17 @@ export class Run {
   giveUp(early: StoredEvent, why: string): void {
     this.removeEarly(early);
     this.addLetter(early.event, why);
+  }
+
+  /** Makes dead letters of the events that `clear` has passed over. @returns false if the commit is full before the last */
+  giveUpPassedOver(): boolean {
+    while (!this.isFull) {
+      const early = this.#passedOver.shift();
+      if (early === undefined) break;
+      this.#entries.set(entryName('early', early), null);
+      this.addLetter(early.event, `event ${JSON.stringify(early.event.type)} is unread: another run has taken its key`);
+    }
+    return this.#passedOver.length === 0;
   }
 
   /** The commit stores the event as a dead letter. Unlike a throw, that never parks the key or stops the pipeline. */

@@ -101,6 +101,11 @@ export function beginFailure(head: RunHead, cause: Pick<Fields, 'error' | 'stack
   set(head, { undoing: 'failed', ...cause });
 }
 
+/** A run that is undone advances again. See compat/workflow/rewinds.ts. */
+export function withdrawEnding(head: RunHead): void {
+  clear(head, 'undoing', 'error', 'hasReturned', ...ENDING);
+}
+
 /** Nothing is pending any more, and all undos have run. */
 export function endRun(head: RunHead, nowMs: number): void {
   set(head, { status: head.undoing ?? 'done', undoing: undefined, endedAtMs: nowMs });

@@ -706,6 +706,20 @@ for (const [kind, parcel] of Object.entries(PARCELS)) {
       assert.equal([(await parent()).status, ...effects.slice(2)], expected);
     });
 
+  for (const wayOut of ['retry', 'cancel'])
+    t(`a ${kind} that has expired before its cancel arrives holds its parent until a ${wayOut}`, async () => {
+      await openParcel();
+      await topology.pause('order');
+      await orders().cancel(KEY);
+      await topology.advance(8 * 24 * HOUR);
+      assert.is(await parcels().get('p'), undefined);
+      await after(Promise.resolve(topology.resume('order')));
+      assert.match((await parent()).error ?? '', /is held: it may have outlived its keepMs/);
+      await after(wayOut === 'retry' ? orders().retry(KEY) : orders().cancel(KEY, { undo: false }));
+      const expected = wayOut === 'retry' ? ['cancelled', 'undo undefined', 'undo charge'] : ['cancelled'];
+      assert.equal([(await parent()).status, ...effects.slice(2)], expected);
+    });
+
   t(`the log says so if a ${kind} is erased before its cancel arrives, and its undo cannot be decided`, async () => {
     await cancelLate(() => topology.advance(20_000).then(() => topology.erase('p')));
     assert.equal(effects, ['charge', 'parcel', 'undo charge']);

@@ -95,6 +95,21 @@ t('each event that a run leaves unread is a dead letter, and its redrive reaches
   assert.equal(await payouts.result('k'), ['second', 1]);
 });
 
+t('a filter in a second pipeline keeps unrelated events out of the dead letters', async () => {
+  const operators = [{ use: 'filter', options: { where: { part: 'type', in: ['start', 'go'] } } }];
+  const payouts = await open(payoutOf(), { pipelines: [{ name: 'sift', topic: 'payments', operators, to: 'payout' }] });
+  for (const partitionkey of ['k', 'cancelled'])
+    await topology.publish('payments', { type: 'start', partitionkey, data: 500 });
+  for (const partitionkey of ['k', 'no run']) await topology.publish('payments', { type: 'viewed', partitionkey });
+  await topology.publish('payments', { type: 'go', partitionkey: 'k', data: 1 });
+  await topology.advance(MINUTE);
+  assert.equal(await payouts.result('k'), [500, 1]);
+  await payouts.cancel('cancelled');
+  await assert.rejects(payouts.result('cancelled'), /cancelled/);
+  await topology.advance(2 * WEEK);
+  assert.equal(letters(), []);
+});
+
 const mailOf = (settings: { readonly keepMs?: number } = {}) =>
   defineJob({
     name: 'mail',

@@ -384,4 +384,24 @@ t('a child that has to wait for its key gets the later events that the other run
   assert.equal(reads, ['child:emitted', 'child:between']);
 });
 
+for (const [fate, cause] of Object.entries({ taken: /another run has taken its key/, expired: /within keepMs/ }))
+  t(`the events that are kept for a waiting child become dead letters if its key is ${fate}`, async () => {
+    await open((data, context) => (data === 'other' ? context.sleep('busy', 4 * STEP_MS) : mailAll(data, context)));
+    parentCode = ({ child }) => child('mail', digest, 'child', { key: 'ada' });
+    await digests().start('other', { key: 'ada' });
+    await runsOf(topology, parent).start(null, { key: 'p' });
+    await topology.advance(STEP_MS / 2);
+    await topology.pause('parent');
+    // More than two commits can hold.
+    const kept = Array.from({ length: 120 }, (_, n) => `kept ${n}`);
+    for (const data of kept) await digests().send('ada', 'comment', data);
+    await rest();
+    assert.equal(deadIds(), []);
+    if (fate === 'taken') await send('own', 'third');
+    await topology.advance(8 * 86_400_000);
+    assert.equal([deadIds(), reads], [kept, fate === 'taken' ? ['third:own'] : []]);
+    assert.match(lastCause(), cause);
+    assert.is(await digests().get('ada'), undefined);
+  });
+
 t.run();
