@@ -13,6 +13,7 @@ import { historyOf } from '../../runtime/ensemble/storage/replica-place.ts';
 import { verifyReplica } from '../../runtime/ensemble/storage/verify-replica.ts';
 import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 import { depositConfig, KEYS, requestAll } from '../kills/deposits.ts';
+import { placeArchive } from '../support/archive-places.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -24,7 +25,7 @@ import { unpackFixture } from '../support/unpack-fixture.ts';
 
 const t = suite('faults/power cut before a save');
 const directory = makeTemporaryDirectory('power-cut-positions');
-const open: Runtime[] = [];
+const open: Pick<Runtime, 'close'>[] = [];
 let cuts: readonly PowerCut[] = [];
 let dataDir = '';
 /** The deposits of each key before the cut. */
@@ -133,16 +134,20 @@ t('a move to Kafka repeats nothing', async () => {
   );
 });
 
-t('data of format 9, which has no notes, continues exactly after a kill', async () => {
-  // Three rounds were handled, and a fourth was published.
-  unpackFixture('killed-version-9', `${dataDir}-old`);
-  for (const balance of [5, 6]) {
-    const runtime = await run(depositConfig(`${dataDir}-old`));
-    await requestAll(runtime, 'deposit');
-    await expectBalance(runtime, balance);
-    await runtime.stop();
-  }
-});
+for (const place of ['log', 'kafka'] as const) {
+  t(`data of format 9, which has no notes, continues exactly after a kill, on ${place}`, async () => {
+    // Three rounds were handled, and a fourth was published.
+    unpackFixture('killed-version-9', `${dataDir}-old`);
+    const placed = await placeArchive(`${dataDir}-old`, place);
+    open.push(placed);
+    for (const balance of [5, 6]) {
+      const runtime = await run({ ...depositConfig(`${dataDir}-old`), propagator: placed.propagator });
+      await requestAll(runtime, 'deposit');
+      await expectBalance(runtime, balance);
+      await runtime.stop();
+    }
+  });
+}
 
 t('a Kafka client sees the exact offsets of a running pipeline, and a drain and a stop save them', async () => {
   const [kafkaPort = 0] = await findFreePorts(1);

@@ -132,7 +132,8 @@ for (const store of ['kept', 'lost', MOVED]) {
 
   t(`a backlog in the packs of format 8 ends once and in its order, with a store that is ${store}`, async () => {
     await open(8, store);
-    await app.pipelines.drain();
+    // With a name, it also waits until Kafka has assigned the partitions.
+    assert.ok(await app.pipelines.drain('jobs', { withinMs: 60_000 }));
     checkJobs();
   });
 }

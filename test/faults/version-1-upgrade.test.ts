@@ -7,13 +7,14 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { inflateRawSync } from 'node:zlib';
 import { type Runtime, start } from '../../runtime/app/index.ts';
+import { type ArchivePlace, placeArchive } from '../support/archive-places.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { script } from '../support/plugins/scripted-handler.ts';
 import { assert, suite } from '../support/suite.ts';
-import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
-import { readVisible, visibleIn } from '../support/topic-progress.ts';
+import { deliveriesIn } from '../support/topic-progress.ts';
 
 interface OldDirectory {
   /** What the group `billing` has settled of `orders`. */
@@ -29,18 +30,30 @@ const FIXTURE = new URL('../../../test/fixtures/data-directory-version-1.json', 
 const old: OldDirectory = JSON.parse(readFileSync(FIXTURE, 'utf8'));
 
 const t = suite('faults/version 1: upgrade');
-const directory = makeTemporaryDirectory('upgrade');
-const dataDir = join(directory.path, 'data');
+let directory: TemporaryDirectory;
+let dataDir: string;
+let placed: ArchivePlace | undefined;
 let runtime: Runtime | null = null;
 
-t.after(async () => {
+t.before.each(() => {
+  directory = makeTemporaryDirectory('upgrade');
+  dataDir = join(directory.path, 'data');
+  script.calls.length = 0;
+  for (const [path, content] of Object.entries(old.files)) {
+    mkdirSync(dirname(join(dataDir, path)), { recursive: true });
+    writeFileSync(join(dataDir, path), inflateRawSync(Buffer.from(content, 'base64')));
+  }
+});
+
+t.after.each(async () => {
   await runtime?.close();
+  await placed?.close();
   directory.remove();
 });
 
-/** As it was when the directory was written. */
-function configuration() {
-  const log = { use: 'log', options: { partitions: 2 } };
+/** As it was when the directory was written, unless its topics have moved. */
+function configuration(moved?: ArchivePlace['propagator']) {
+  const propagator = moved ?? { use: 'log', options: { partitions: 2 } };
   const handler = {
     use: testPlugin('scripted-handler'),
     threads: 0,
@@ -50,13 +63,13 @@ function configuration() {
   return {
     ensemble: { clientPort: 0, replicas: 1, dataDir },
     pipelines: [
-      { name: 'once', topic: 'in', propagator: log, operators: [{ use: 'dedupe' }], to: 'out' },
+      { name: 'once', topic: 'in', propagator, operators: [{ use: 'dedupe' }], to: 'out' },
       {
         name: 'latest',
         topic: 'latest',
-        propagator: { use: 'log', options: { partitions: 2, cleanup: 'compact' as const } },
+        propagator: moved ?? { use: 'log', options: { partitions: 2, cleanup: 'compact' as const } },
       },
-      { name: 'failing', topic: 'orders', propagator: log, handler },
+      { name: 'failing', topic: 'orders', propagator, handler },
     ],
   };
 }
@@ -67,10 +80,6 @@ function oldSegments(): number {
 }
 
 t('an earlier release’s topics, groups, operators and dead letters go on, over kills of the process', async () => {
-  for (const [path, content] of Object.entries(old.files)) {
-    mkdirSync(dirname(join(dataDir, path)), { recursive: true });
-    writeFileSync(join(dataDir, path), inflateRawSync(Buffer.from(content, 'base64')));
-  }
   const file = join(directory.path, 'threadkeeper.json');
   writeFileSync(file, JSON.stringify(configuration()));
   for (let kill = 0; kill < KILLS && oldSegments() > 0; kill += 1) {
@@ -81,16 +90,30 @@ t('an earlier release’s topics, groups, operators and dead letters go on, over
   }
 
   runtime = await start({ config: configuration(), log: () => undefined });
-  const today = runtime;
+  await checkEvents(runtime, (line) => line);
+  await checkWork(runtime);
+});
+
+t('they go on after a move to Kafka, which gives the events new offsets', async () => {
+  placed = await placeArchive(dataDir, 'kafka');
+  runtime = await start({ config: configuration(placed.propagator), log: () => undefined });
+  await checkEvents(runtime, (line) => line.replace(/\/\d+/, ''));
+  await checkWork(runtime);
+});
+
+/** @param compared  the part of `partition/offset id` that has to be as it was */
+async function checkEvents(today: Runtime, compared: (line: string) => string): Promise<void> {
   for (const [topic, expected] of Object.entries(old.seen)) {
-    const seen: string[] = [];
-    await readVisible(today, topic, ({ partition, offset, event }) => seen.push(`${partition}/${offset} ${event.id}`));
+    const deliveries = await deliveriesIn(today, topic);
+    const seen = deliveries.map(({ partition, offset, event }) => compared(`${partition}/${offset} ${event.id}`));
     // On a slow machine `latest` is compacted by now, which leaves the last event of each of its seven keys.
     const isKept = (one: string): boolean => topic !== 'latest' || seen.includes(one) || / e3[3-9]$/.test(one);
-    assert.equal(seen.sort(), expected.filter(isKept), topic);
+    assert.equal(seen.sort(), expected.map(compared).filter(isKept).sort(), topic);
   }
   assert.is(oldSegments(), 0);
+}
 
+async function checkWork(today: Runtime): Promise<void> {
   const rest: string[] = [];
   const billing = await today.consumer('orders', { group: 'billing' });
   while (rest.length + old.settled.length < 40) {
@@ -104,13 +127,13 @@ t('an earlier release’s topics, groups, operators and dead letters go on, over
   const time = '2026-01-01T00:00:00Z';
   const events = ['e3', 'new'].map((id) => ({ type: 'n', id, source: '/test', partitionkey: 'k3', time }));
   await today.publish('in', events);
-  await eventually(async () => (await visibleIn(today, 'out')) === 41);
+  await eventually(async () => (await deliveriesIn(today, 'out')).length === 41);
   await eventually(async () => (await today.pipelines.lag('once')) === 0);
-  assert.is(await visibleIn(today, 'out'), 41, 'what came before is known');
+  assert.is((await deliveriesIn(today, 'out')).length, 41, 'what came before is known');
 
   assert.is((await today.pipelines.redrive({ pipeline: 'failing' })).redriven, 4);
   await eventually(() => script.calls.length === 4);
   assert.equal([...script.calls].sort(), ['e15~r1', 'e25~r1', 'e35~r1', 'e5~r1']);
-});
+}
 
 t.run();

@@ -3,27 +3,24 @@
  * so the group's offsets have gaps. Today `soon` is due, and `far` moves to the index of waiting events.
  */
 
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { inflateRawSync } from 'node:zlib';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
+import { type ArchivePlace, type Place, placeArchive } from '../support/archive-places.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
-import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { readVisible, visibleIn } from '../support/topic-progress.ts';
-
-const FIXTURE = new URL('../../../test/fixtures/data-directory-version-3.json', import.meta.url);
-/** By path, deflated and in base 64. */
-const files: Readonly<Record<string, string>> = JSON.parse(readFileSync(FIXTURE, 'utf8'));
+import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
+import { deliveriesIn } from '../support/topic-progress.ts';
+import { unpackFixture } from '../support/unpack-fixture.ts';
 
 const t = suite('faults/version 3: upgrade');
-const directory = makeTemporaryDirectory('upgrade');
-const handled: string[] = [];
+let directory: TemporaryDirectory;
+let handled: string[];
+let placed: ArchivePlace;
 let running: Runtime | null = null;
 
-t.after(async () => {
+t.after.each(async () => {
   await running?.close();
+  await placed?.close();
   directory.remove();
 });
 
@@ -39,7 +36,7 @@ const copy = defineHandler({
 
 async function restart(): Promise<Runtime> {
   await running?.close();
-  const propagator = { use: 'log', options: { partitions: 2 } };
+  const propagator = placed.propagator === 'log' ? { use: 'log', options: { partitions: 2 } } : placed.propagator;
   const pipelines = [
     { name: 'orders', topic: 'orders', propagator, handler: { use: copy } },
     { name: 'copies', topic: 'copies', propagator },
@@ -49,23 +46,26 @@ async function restart(): Promise<Runtime> {
   return running;
 }
 
-t('handled events stay handled, and delayed ones are kept', async () => {
-  for (const [path, content] of Object.entries(files)) {
-    mkdirSync(dirname(join(directory.path, path)), { recursive: true });
-    writeFileSync(join(directory.path, path), inflateRawSync(Buffer.from(content, 'base64')));
-  }
+async function continues(place: Place): Promise<void> {
+  directory = makeTemporaryDirectory('upgrade');
+  handled = [];
+  unpackFixture('data-directory-version-3', directory.path);
+  placed = await placeArchive(directory.path, place);
   const upgraded = await restart();
-  await eventually(async () => (await visibleIn(upgraded, 'copies')) === 5);
+  await eventually(async () => (await deliveriesIn(upgraded, 'copies')).length === 5);
   await eventually(() => upgraded.pipelines.status().pipelines[0]?.stored === 1);
 
   const again = await restart();
   await again.publish('orders', [{ id: 'new', type: 'order', partitionkey: 'c' }]);
-  await eventually(async () => (await visibleIn(again, 'copies')) === 6);
-  const copies: unknown[] = [];
-  await readVisible(again, 'copies', ({ event }) => copies.push(event.data));
+  await eventually(async () => (await deliveriesIn(again, 'copies')).length === 6);
+  const copies = (await deliveriesIn(again, 'copies')).map(({ event }) => event.data);
   assert.equal(copies.sort(), ['behind-soon', 'first', 'new', 'second', 'soon', 'third']);
   assert.equal(handled, ['soon', 'new']);
   assert.is(again.pipelines.status().pipelines[0]?.stored, 1);
-});
+}
+
+t('handled events stay handled, and delayed ones are kept', () => continues('log'));
+
+t('on Kafka too', () => continues('kafka'));
 
 t.run();

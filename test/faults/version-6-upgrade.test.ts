@@ -11,27 +11,32 @@
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { type ArchivePlace, type Place, placeArchive } from '../support/archive-places.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
-import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { unpackFixture } from '../support/unpack-fixture.ts';
 
 const t = suite('faults/version 6 upgrade');
 const WRITTEN_MS = 1798451917595;
-const directory = makeTemporaryDirectory('version-6');
 const { now } = Date;
 const { error: printError } = console;
+let directory: TemporaryDirectory;
+let placed: ArchivePlace | undefined;
 let runtime: Runtime | undefined;
 
-t.after(async () => {
+t.after.each(async () => {
   await runtime?.close();
+  await placed?.close();
   [Date.now, console.error] = [now, printError];
   directory.remove();
 });
 
-t('its store opens without a rebuild, its work takes effect once, and its keys take entries and labels', async () => {
+/** @returns the log */
+async function takesEffectOnce(place: Place): Promise<string> {
+  directory = makeTemporaryDirectory('version-6');
   unpackFixture('data-directory-version-6', directory.path);
   const lines: string[] = [];
   console.error = (line: string) => lines.push(line);
@@ -50,9 +55,10 @@ t('its store opens without a rebuild, its work takes effect once, and its keys t
     create: () => ({ handle: ({ id }, { state }) => add(id, state), onTimer: (_, { state }) => add('timer', state) }),
   });
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, 'data') };
+  placed = await placeArchive(ensemble.dataDir, place);
   const app = await start({
     log: (_, text) => lines.push(text),
-    config: { ensemble, propagator: 'log', pipelines: [{ name: 'carts', topic: 'items', handler }] },
+    config: { ensemble, propagator: placed.propagator, pipelines: [{ name: 'carts', topic: 'items', handler }] },
   });
   runtime = app;
   assert.is(
@@ -65,7 +71,15 @@ t('its store opens without a rebuild, its work takes effect once, and its keys t
   assert.equal(await app.countStates('carts', { by: 'last' }), { timer: 1, behind: 1, delayed: 1 });
   assert.equal(await collect(app.entries('carts', 'ada')), [{ name: 'timer', value: true }]);
   assert.equal((await app.timeline('ada'))[0]?.state, ['arm']);
-  assert.not.match(lines.join(), /rebuil/);
+  return lines.join();
+}
+
+t('its store opens without a rebuild, its work takes effect once, and its keys take entries and labels', async () => {
+  assert.not.match(await takesEffectOnce('log'), /rebuil/);
+});
+
+t('its work takes effect once on Kafka too', async () => {
+  await takesEffectOnce('kafka');
 });
 
 t.run();

@@ -97,3 +97,10 @@ export async function readVisible(
   await consumer.close();
   return read;
 }
+
+/** The same as a list. Unlike `visibleIn`, it also reads a topic on Kafka. */
+export async function deliveriesIn(runtime: Runtime, topic: string): Promise<Delivery[]> {
+  const deliveries: Delivery[] = [];
+  await readVisible(runtime, topic, (delivery) => deliveries.push(delivery));
+  return deliveries;
+}

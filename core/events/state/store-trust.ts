@@ -39,6 +39,8 @@ export interface TopicRead {
    */
   readonly purpose: 'load' | 'follow' | 'rescan' | 'anchor';
   readonly from: StorePosition;
+  /** Where a load without an anchor begins. Default 0. */
+  readonly firstOffset?: number;
   readonly nowMs: number;
   /** Whether the read before it has failed, as it does until a loss is accepted. */
   readonly isRetry: boolean;
@@ -135,7 +137,17 @@ export function startOffsetOf(read: TopicRead): number {
   const { purpose, from } = read;
   if (purpose === 'anchor') return -TAIL_OFFSETS;
   // A load reads at least one offset again, to learn where the topic ends.
-  return expectedBy(read)?.offset ?? (purpose === 'load' ? Math.max(0, from.next - 1) : from.next);
+  return expectedBy(read)?.offset ?? (purpose === 'load' ? Math.max(0, firstUnreadOf(read) - 1) : from.next);
+}
+
+/**
+ * The first offset whose record the store may lack. A load trusts only the anchor, which it has checked. A move drops the markers of
+ * transactions, so the next record may now be before `next`. Applying a record again does no harm, because all later ones follow.
+ */
+export function firstUnreadOf(read: TopicRead): number {
+  const anchor = expectedBy(read);
+  if (anchor !== null) return anchor.offset + 1;
+  return read.purpose === 'load' ? (read.firstOffset ?? 0) : read.from.next;
 }
 
 /** How the position changes with a chunk. It stays until the read has found the old anchor. */

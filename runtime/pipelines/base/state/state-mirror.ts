@@ -20,6 +20,7 @@ import { checkKeyStore } from '../../../../core/events/state/store-invariants.ts
 import {
   anchorOf,
   findingsAfter,
+  firstUnreadOf,
   NEW_STORE,
   NO_FINDINGS,
   progressOf,
@@ -516,13 +517,14 @@ export class StateMirror {
     if (isShared) this.#refreshLater();
   }
 
-  #take({ events, losses = '' }: ScannedChunk, { purpose, from }: TopicRead): void {
+  #take({ events, losses = '' }: ScannedChunk, read: TopicRead): void {
+    const [{ purpose }, firstUnread] = [read, firstUnreadOf(read)];
     if (purpose === 'load') this.#move({ losses });
     for (const { offset, event } of events) {
       this.onEvent?.(offset, event);
       if (purpose === 'load') this.clockGap.lastTime = event.time;
       if (event.id === this.#position.unreadId) this.#move({ unreadId: null });
-      const isNew = offset >= from.next && purpose !== 'anchor' && !event.id.startsWith(this.#idPrefix);
+      const isNew = offset >= firstUnread && purpose !== 'anchor' && !event.id.startsWith(this.#idPrefix);
       const record = isNew ? readStoreEvent(event) : null;
       if (record === null) continue;
       if (purpose !== 'load') this.#listener.onApplying?.(record);

@@ -11,6 +11,7 @@ import { StateFullError } from '../../../../core/events/operators/state-table.ts
 import {
   anchorOf,
   findingsAfter,
+  firstUnreadOf,
   NEW_STORE,
   NO_FINDINGS,
   progressOf,
@@ -245,7 +246,7 @@ class Reading {
     copy.firstOffset = offset;
     if (copy.logPartition !== logPartition)
       copy.moveTo({ ...NEW_STORE, home: logPartition, next: offset, atMs: nowMs });
-    this.#read = { purpose: 'load', from: copy.reached ?? NEW_STORE, nowMs, isRetry: false };
+    this.#read = { purpose: 'load', from: copy.reached ?? NEW_STORE, firstOffset: offset, nowMs, isRetry: false };
     this.start = startOffsetOf(this.#read);
   }
 
@@ -258,12 +259,12 @@ class Reading {
       this.#requireTrust(this.#found, hasOffsets);
       const { unreadId: awaited } = copy.reached ?? NEW_STORE;
       const unreadId = events.some(({ event }) => event.id === awaited) ? null : awaited;
-      const last = anchorOf(events.at(-1));
+      const [last, firstUnread] = [anchorOf(events.at(-1)), firstUnreadOf(this.#read)];
       // Before the changes: a save of only some of them has to name a record too, or it would fit any log.
-      if (last !== null && next > this.#read.from.next) copy.onCommitted(unreadId ?? last.id);
+      if (last !== null && last.offset >= firstUnread) copy.onCommitted(unreadId ?? last.id);
       for (const [at, { offset }] of events.entries()) {
         const change = changes[at];
-        if (change?.partition === restore.partition && offset >= this.#read.from.next) copy.state.restore(change);
+        if (change?.partition === restore.partition && offset >= firstUnread) copy.state.restore(change);
       }
       const progress = progressOf(this.#read, this.#found, { last, next });
       const reached = { ...(copy.reached ?? this.#read.from), ...progress, losses: this.#found.losses };

@@ -1,8 +1,10 @@
 /** When a store of keys is trusted, case by case. */
 
 import {
+  firstUnreadOf,
   NEW_STORE,
   reasonToRebuild,
+  startOffsetOf,
   type TopicFindings,
   type TopicRead,
 } from '../../../../../core/events/state/store-trust.ts';
@@ -48,5 +50,13 @@ for (const [title, read, found, expected] of CASES) {
     assert.match(reasonToRebuild({ ...READ, ...read }, { ...FOUND, ...found }) ?? 'trusted', expected ?? /^trusted$/);
   });
 }
+
+t('a load continues after its anchor, or at the start without one, because a move changes the other offsets', () => {
+  const offsetsOf = (read: Partial<TopicRead>) => [startOffsetOf, firstUnreadOf].map((of) => of({ ...READ, ...read }));
+  assert.equal(offsetsOf({ from: { ...from, next: 12 } }), [9, 10]);
+  assert.equal(offsetsOf({ from: { ...from, anchor: null } }), [0, 0]);
+  assert.equal(offsetsOf({ from: { ...from, anchor: null }, firstOffset: 5 }), [4, 5]);
+  assert.equal(offsetsOf({ from: { ...from, next: 12 }, purpose: 'follow' }), [12, 12]);
+});
 
 t.run();
