@@ -127,7 +127,7 @@ full('the sender is told, nothing is lost or given up, and all goes on with room
   try {
     let url = await begin(service);
     await takes(service, url, range(1, 20));
-    await service.until('some events', async () => (await consumedBy(service.client, PLACE)) > 40);
+    await service.until('some events', async () => (await consumedBy(service.clientPort, PLACE)) > 40);
 
     writeFileSync(marker, '');
     await beFull(service, url, range(21, 23));

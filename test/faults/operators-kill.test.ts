@@ -89,8 +89,11 @@ t('windows over a log are exact after kills of the process and of replicas', asy
   for (let round = 1; round <= KILLS; round += 1) {
     service = new KilledService({ directory: directory.path, config: configFor(round * SHARE) });
     await service.start();
-    const { client } = service;
-    await service.until('the next step', async () => (await consumedBy(client, PLACE)) > (round - 1) * SHARE + STEP);
+    const { clientPort } = service;
+    await service.until(
+      'the next step',
+      async () => (await consumedBy(clientPort, PLACE)) > (round - 1) * SHARE + STEP,
+    );
     // Otherwise the kill would always meet the moment behind a transaction.
     await delay(round * 7);
     await service.kill9();

@@ -24,7 +24,7 @@ import { KilledService } from '../support/killed-service.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
-import { readVisible } from '../support/topic-progress.ts';
+import { ownZnodes, readVisible } from '../support/topic-progress.ts';
 import { BackupWriters, CHAIN, LEDGER, type Written, writerFaults } from './backup-writers.ts';
 import { differencesOf, type KeyTally, TallyVerdict } from './tally-verdict.ts';
 
@@ -118,7 +118,8 @@ class BackupRounds {
       await delay(this.#random.unit() * 2000);
       await doomed.kill9();
     }
-    const least = { ...writers.acknowledged, events: await checkpointOf(service.client) };
+    const [checkpoint] = await ownZnodes(service.clientPort, [checkpointPath('tally')]);
+    const least = { ...writers.acknowledged, events: Number(checkpoint ?? 0) };
     const replica = 1 + Math.floor(this.#random.unit() * REPLICAS);
     const killing = hasKills && delay(this.#random.unit() * 1000).then(() => service.killReplica(replica));
     const [{ exitCode, stdout, stderr }] = await Promise.all([runThreadkeeper(args), killing]);

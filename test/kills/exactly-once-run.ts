@@ -183,7 +183,7 @@ async function untilReached(
   for (let before = -1, isDone = false; !isDone; ) {
     let consumed = 0;
     await service.until(`something behind offset ${before} of the topic`, async () => {
-      consumed = await consumedBy(service.client, PLACE);
+      consumed = await consumedBy(service.clientPort, PLACE);
       isDone = await isReached(consumed);
       return isDone || consumed > before;
     });

@@ -77,7 +77,9 @@ function withoutExpiryOfFailedJob(record: string): string {
   return record.replace(/(?<="data":"\[)\d+/, 'null').replace(/\[\[\\"[^"]+",\[\d+,.*?\]\]\]/, '[]');
 }
 
-/** A failure no longer says which rules it follows. */
+/** A failure no longer says which rules it follows, and a cancel of a selection leaves failed runs out. */
 function withoutOldRules(record: string): string {
-  return record.replaceAll(',\\"rejectsCallers\\":false', '');
+  return record
+    .replaceAll(',\\"rejectsCallers\\":false', '')
+    .replace('{\\"status\\":\\"running\\"},{\\"status\\":\\"failed\\"}]', '{\\"status\\":\\"running\\"}]');
 }

@@ -6,10 +6,11 @@
 import type { Delivery } from '../../core/events/contracts.ts';
 import { parseOffset } from '../../core/events/groups/group-state.ts';
 import { offsetPath } from '../../core/events/topics/names.ts';
+import { hasCode } from '../../core/kit/errors.ts';
 import type { LagReport } from '../../runtime/app/api/requests/event-requests.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import type { ObservableClient } from '../../runtime/client/index.ts';
 import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
+import { AdminClient } from '../../runtime/kit/admin/admin-client.ts';
 import { checkpointPath } from '../../runtime/pipelines/event-path/source/checkpoint.ts';
 import { askAdmin } from './ask-admin.ts';
 import type { KilledService } from './killed-service.ts';
@@ -25,22 +26,22 @@ export interface GroupPlace {
 }
 
 /** Offsets that a group has consumed, over all partitions. */
-export async function consumedBy(client: ObservableClient, { group, topic, partitions }: GroupPlace): Promise<number> {
-  return await sumOf(partitions, async (partition) => {
-    const path = offsetPath(group, topic, partition);
-    const data = await dataAt(client, path);
-    return data === null ? 0 : parseOffset(path, data).offset;
-  });
+export async function consumedBy(clientPort: number, { group, topic, partitions }: GroupPlace): Promise<number> {
+  const paths = Array.from({ length: partitions }, (_, partition) => offsetPath(group, topic, partition));
+  const texts = await ownZnodes(clientPort, paths);
+  const offsetIn = (text: string | null, at: number) =>
+    text ? parseOffset(paths[at] ?? '', Buffer.from(text)).offset : 0;
+  return texts.map(offsetIn).reduce((sum, offset) => sum + offset, 0);
 }
 
 /** Whether a pipeline's generator, which counts its events, has come to the last one, and everything that is visible is consumed. */
 export async function isThrough(
-  { client, clientPort }: Pick<KilledService, 'client' | 'clientPort'>,
+  { clientPort }: Pick<KilledService, 'clientPort'>,
   { group, topic }: GroupPlace,
   events: number,
 ): Promise<boolean> {
-  const reached = await dataAt(client, checkpointPath(group));
-  if (reached === null || Number(Buffer.from(reached).toString()) < events) return false;
+  const [reached = null] = await ownZnodes(clientPort, [checkpointPath(group)]);
+  if (reached === null || Number(reached) < events) return false;
   return await hasReadAll(clientPort, { group, topic });
 }
 
@@ -56,14 +57,22 @@ export async function hasReadAll(
   return lags.find((one) => one.group === group && one.topic === topic)?.lag === 0;
 }
 
-async function dataAt(client: ObservableClient, path: string): Promise<Uint8Array | null> {
-  if ((await client.exists(path)) === null) return null;
-  return (await client.getData(path)).data ?? null;
-}
-
-async function sumOf(count: number, numberOf: (index: number) => Promise<number>): Promise<number> {
-  const numbers = await Promise.all(Array.from({ length: count }, (_, index) => numberOf(index)));
-  return numbers.reduce((sum, number) => sum + number, 0);
+/** The texts of the runtime's znodes, or null. Its port keeps them closed, so this asks its local socket. */
+export async function ownZnodes(clientPort: number, paths: readonly string[]): Promise<readonly (string | null)[]> {
+  const admin = await AdminClient.connect(clientPort);
+  const texts: (string | null)[] = [];
+  try {
+    for (const path of paths) {
+      const found = await admin.ask('znodes.read', { path }).catch((error: unknown) => {
+        if (!hasCode(error, 'NO_NODE')) throw error;
+        return { data: null };
+      });
+      texts.push((found as { readonly data: string | null }).data);
+    }
+    return texts;
+  } finally {
+    admin.close();
+  }
 }
 
 /** Events that are visible in a topic, counted one by one; 0 for one that is not there. */
