@@ -27,7 +27,7 @@ const MAIN_NAMES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     defineJob: 'write a job',
     defineWorkflow: 'write a workflow',
     runsOf: 'get the handle for the runs of a job or a workflow',
-    Runs: 'start, await, list, cancel and retry runs',
+    RunsHandle: 'start, await, list, cancel and retry runs',
     ProvidedContext: 'run steps, wait, and start children',
     StepOptions: "set a step's retries, timeout and undo",
     WorkflowRun: "read a run's status and result",
