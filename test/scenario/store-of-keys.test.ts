@@ -49,7 +49,13 @@ async function restart(
   lines = [];
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, name) };
   const pipelines = [{ name: pipeline, topic, handler: { use: handler, stateMiB } }];
-  const config = { ensemble, propagator: 'log', topics: { [topic]: { partitions } }, pipelines };
+  // One test leaves a removed pipeline's data behind.
+  const config = {
+    ...(pipeline !== 'notes' && { strict: false }),
+    ensemble,
+    topics: { [topic]: { partitions } },
+    pipelines,
+  };
   runtime = await start({ log: (_, text) => void (text.startsWith('[') && lines.push(text)), config });
   return runtime;
 }
