@@ -98,7 +98,7 @@ t('a prefix may have more keys than one round, and what could erase too much is 
   );
   const misplaced = { prefix: 'acme/', dryRun: true };
   await assert.rejects(topology.erase(misplaced), /has no option "dryRun": use prefix/);
-  await assert.rejects(topology.erase('ada', misplaced), /keys or a prefix, not both/);
+  await assert.rejects(topology.erase('ada', misplaced), /erase has no option "prefix"/);
   await assert.rejects(topology.erase({ prefix: '' }), /would erase every key/);
   await assert.rejects(topology.erase({ prefix: '😀'.slice(0, 1) }), /whole characters/);
   assert.is((await topology.erase({ prefix: 'acme/' })).found?.count, count);
