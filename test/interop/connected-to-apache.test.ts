@@ -53,7 +53,7 @@ async function relayed(runtime: Runtime, count: number): Promise<void> {
 }
 
 /** Where processes that are connected meet. Replicas of one's own have no others to meet. */
-const MEETING = /^\/threadkeeper\/(calls|erasing|generators|paused|processes)\b|\/effects@/;
+const MEETING = /^\/threadkeeper\/(calls|elections|erasing|generators|paused|processes)\b|\/effects@/;
 
 /** Path and data of everything, without what differs from one run to the next: marks of transactions, and times. */
 async function contentOf(client: Client, path = '/'): Promise<readonly string[]> {

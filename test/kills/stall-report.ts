@@ -10,7 +10,7 @@ import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const TAIL_LINES = 40;
 /** Members, elections, checkpoints and offsets. */
-const FOLDERS = ['processes', 'generators', 'pipelines', 'brokers'];
+const FOLDERS = ['processes', 'elections', 'pipelines', 'brokers'];
 
 export interface StalledProcess {
   readonly name: string;

@@ -23,7 +23,7 @@ const password = 'pässword: with spaces';
 const payments = defineTopic('payments', PAYMENT);
 const pipelines: Configuration['pipelines'] = [
   { name: 'payments', topic: 'payments', propagator: { use: 'log', options: { partitions: 3 } } },
-  { name: 'clicks', topic: 'clicks' },
+  { name: 'clicks', topic: 'clicks', propagator: 'memory' },
   { name: 'visits', topic: 'visits', propagator: { use: 'log' }, handler: { use: counting, threads: 0 } },
 ];
 const directory = makeTemporaryDirectory('connect-runtime');

@@ -187,7 +187,7 @@ t('processes with one login follow each other, and all that they write is closed
   for (const inbox of await namesIn(`${ROOT}/calls`))
     await eventually(async () => (await namesIn(`${ROOT}/calls/${inbox}`)).every((name) => !name.startsWith('@')));
   const paths = await assertClosed(servers, clientOf(servers));
-  for (const part of ['calls', 'generators', 'processes']) {
+  for (const part of ['calls', 'elections', 'processes']) {
     assert.ok(
       paths.some((path) => path.startsWith(`${ROOT}/${part}/`)),
       part,
