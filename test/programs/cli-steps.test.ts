@@ -185,7 +185,7 @@ typed('handle tells of failures event by event, goes on, and ends with 1', async
     [
       ['failed', true],
       ['failed', false],
-      ['failed', true],
+      ['failed', false],
       ['done', undefined],
     ],
   );

@@ -50,7 +50,7 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
     const withSecondScan = BEFORE.replace(/}$/, "hits.scan((n) => n + 2, 0).keep({ name: 'twice' }); }");
     project.write({ 'site.mjs': definitionText('site', withSecondScan) });
     const held = await plan();
-    assert.match(held, /this change holds it: its scan steps have changed.*{ name: 'scan' }/);
+    assert.match(held, /REFUSED .*would stop pipeline site: its scan steps have changed.*{ name: 'scan' }/);
     assert.not.match(held, 'backfill');
   } finally {
     await running.kill9();

@@ -55,10 +55,10 @@ const RECORDS = [
   { key: null, value: 'null' },
 ];
 
-/** Without the headers for attributes. */
+/** Without the headers for attributes, and the type that goes with them. */
 function contentOf(event: CloudEvent) {
   const { key, value, headers } = recordOf(event);
-  const own = headers.filter(([name]) => !/^(ce_|threadkeeper-)/.test(name));
+  const own = headers.filter((header) => !/^(ce_|threadkeeper-|content-type,application\/json$)/.test(header.join()));
   return [key?.toString('latin1'), value?.toString('latin1'), own.join()];
 }
 

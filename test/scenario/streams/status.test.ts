@@ -69,11 +69,12 @@ function entriesOf({ steps = [] }: PipelineStatus): Readonly<Record<string, numb
 
 t('each operator counts what it gets, passes on and discards', async () => {
   const positive = { use: 'filter', options: { where: { part: 'data', above: 0 } } };
-  const operators = [positive, windowOf(), windowOf({ tumbling: { sizeMs: 60_000 } })];
+  const atStart = { use: 'map', options: { time: 'data.start' } };
+  const operators = [positive, windowOf(), atStart, windowOf({ tumbling: { sizeMs: 60_000 } })];
   const topology = await inKit({ pipelines: [{ name: 'w', topic: 'in', operators, to: 'out' }] });
   await topology.publish('in', [at(1, 'a', 1), at(2, 'a', -1), at(3, 'b', 1), at(12, 'a', 1), at(4, 'a', 1)]);
   const status = statusIn(topology, 'w');
-  assert.equal(countsOf(status), ['filter 5>4', 'window 4>2 late 1', 'window#2 2>0']);
+  assert.equal(countsOf(status), ['filter 5>4', 'window 4>2 late 1', 'map 2>2', 'window#2 2>0']);
   assert.equal(Object.keys(entriesOf(status)), ['window', 'window#2']);
   assert.equal(
     status.eventTime?.map(({ operator, nextCloseMs }) => [operator, nextCloseMs]),

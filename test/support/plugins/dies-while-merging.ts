@@ -1,4 +1,4 @@
-/** Kills its process once the merges have yielded some hundred events, while the transactions of several pipelines are open. */
+/** Kills its process once the queries have got some hundred events, while the transactions of several pipelines are open. */
 
 import { definePlugin } from 'threadkeeper/plugin';
 
@@ -6,10 +6,9 @@ export default definePlugin({
   name: 'dies-while-merging',
   apply({ hooks }) {
     let left = 500;
-    hooks.generated.tap((events, { pipeline }) => {
-      if (pipeline !== 'source') left -= events.length;
+    hooks.handling.tap((events, { pipeline }) => {
+      if (/^q\d/.test(pipeline)) left -= events.length;
       if (left <= 0) setTimeout(() => process.kill(process.pid, 'SIGKILL'), 1);
-      return events;
     });
   },
 });
