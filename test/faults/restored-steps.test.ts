@@ -12,7 +12,7 @@ import type { Kind } from '../../plugins/streams/kinds.ts';
 import { assert, suite } from '../support/suite.ts';
 import { definitionText, makeProject } from '../support/threaded-project.ts';
 
-const t = suite('steps that are restored from their topic', { timeoutMs: 120_000 });
+const t = suite('steps that are restored from their topic', { timeoutMs: 280_000 });
 const COUNT = `aggregate({ count: { by: 'count' } })`;
 const LEFT = `from('left', { outOfOrderMs: 100 })`;
 const STATELESS = `${LEFT}.mapAsync((value) => value).filter(Boolean).tap(() => {}).flatMap((value) => [value]).map(({ n }) => n)

@@ -103,7 +103,7 @@ t("an app's own znodes, which are closed here, need no super user on Apache ZooK
     await start({ config: { ensemble: { replicas: 1, clientPort: 0, dataDir }, pipelines: [pipeline] }, log })
   ).close();
   apache = await startApacheZooKeeper({ classPath, dataDirs: [dataDir] });
-  const ensemble = { connect: apache.connectString, dataDir: join(directory.path, 'worker') };
+  const ensemble = { connect: apache.connectString, storeDir: join(directory.path, 'worker') };
   const moved = await start({ config: { ensemble, pipelines: [{ ...pipeline, inFlightMax: 7 }] }, log });
   try {
     assert.is((await moved.liveConfig.rollback(1)).number, 3);

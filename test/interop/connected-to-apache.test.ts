@@ -23,6 +23,7 @@ t.after.each(async () => {
 function relaying(count: number, pauseMs = 0): Configuration {
   const generator = { use: testPlugin('counting-generator'), options: { count, keys: 7, pauseMs } };
   return {
+    propagator: 'memory',
     znodes: { '/config/limits': 'unlimited' },
     pipelines: [
       { name: 'relay', topic: 'in', generator, handler: { use: testPlugin('relay-handler'), threads: 1 } },

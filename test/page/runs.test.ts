@@ -48,6 +48,8 @@ t('runs are counted, paged and filtered, and you can retry one', async () => {
   }
   await page.getByRole('button', { name: 'Next' }).click();
   await link('uk/2').waitFor({ state: 'detached' });
+  // The list is empty while the next page loads.
+  await page.getByRole('row', { name: 'us/' }).first().waitFor();
   assert.is(await page.getByRole('row', { name: 'us/' }).count(), 4);
   await link('Held 2').click();
   await link('uk/1').waitFor();

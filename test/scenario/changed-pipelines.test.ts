@@ -341,7 +341,9 @@ t('data from before the catalog is compared through its history of configuration
   ];
   await restart(configOf(as(a), { strict: undefined, propagator: undefined }));
   await ask(topic, 'first');
-  for (const path of [`${CATALOG_PATH}/${a}`, CATALOG_PATH]) await now().client().delete(path);
+  const client = now().client();
+  for (const name of (await client.getChildren(CATALOG_PATH)).children) await client.delete(`${CATALOG_PATH}/${name}`);
+  await client.delete(CATALOG_PATH);
   await assert.rejects(restart(configOf(as(b))), new RegExp(`set "formerly": "${a}"`));
   await restart(configOf(as(b, a)));
   assert.is(await ask(topic, 'second'), 2);
