@@ -56,7 +56,7 @@ t('its open window continues, and a reprocess reads its topics again', async () 
   const upgraded = await started('new', cwd);
   assert.is(await upgraded.countsAfter(1, 2), '32');
   await upgraded.runtime.reprocess('list', { from: 'end' });
-  await upgraded.runtime.reprocess('minutes', { from: { offset: 2 } });
+  await upgraded.runtime.reprocess('minutes', { from: { offset: 2 }, downstream: false });
   assert.is(await upgraded.countsAfter(), '12');
 });
 
