@@ -16,7 +16,7 @@ import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
-import { readVisible } from '../support/topic-progress.ts';
+import { ownZnodes, readVisible } from '../support/topic-progress.ts';
 
 const PATHS = ['/stock/a', '/stock/b', '/stock/c'];
 /** Changes of each znode between two kills, and after the last. */
@@ -102,7 +102,8 @@ async function readAll(reader: Runtime, topic: string) {
 t('each change is one event and each event is replayed once, in order, over kills of the process', async () => {
   for (let round = 1; round <= KILLS; round += 1) {
     const client = await begin([watching]);
-    await eventually(async () => (await client.exists('/threadkeeper/pipelines/watch/checkpoint')) !== null);
+    const checkpoint = () => ownZnodes(child?.clientPorts[0] ?? 0, ['/threadkeeper/pipelines/watch/checkpoint']);
+    await eventually(async () => (await checkpoint())[0] !== null);
     await changeUpTo(client, ROUND * round);
     await eventually(async () => (await visible('changes')) > (round - 1) * ROUND * PATHS.length, PATIENCE);
     // Otherwise the kill would always meet the moment behind a transaction.
