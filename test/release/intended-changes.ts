@@ -43,6 +43,13 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     ],
   },
   {
+    change: 'The call rejects with an `EventFormatError`',
+    behaviour: {
+      programs: ['bursts'],
+      correct: (lines) => lines.map((line) => line.replace('{"name":"TypeError"}', '{"name":"EventFormatError"}')),
+    },
+  },
+  {
     change: 'A failed job stays until you',
     behaviour: { programs: ['stored-deeds'], correct: (lines) => lines.map(withoutExpiryOfFailedJob) },
   },
