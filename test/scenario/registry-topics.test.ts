@@ -136,7 +136,11 @@ t('over kafka, the live view decodes keys and values too', async () => {
   const { runtime, url, broker, produce } = await open({});
   await register(url, 'orders-value', ORDER);
   const pipelines = [{ name: 'orders', topic: 'orders', propagator: { use: 'kafka', options: { brokers: broker } } }];
-  const config = { ensemble: { connect: runtime.connectString }, pipelines, schemas: { orders: { from: url } } };
+  const config = {
+    ensemble: { connect: `${runtime.connectString}/app` },
+    pipelines,
+    schemas: { orders: { from: url } },
+  };
   const host = await start({ config, log: () => {} });
   try {
     const leaving = new AbortController();

@@ -46,7 +46,7 @@ async function begin(build: Build, handling: object = {}) {
   const definition = definePipeline('p', (from) => build(from).to('out'));
   const topics = { numbers: { partitions: 1 }, prices: { partitions: 1 }, out: {} };
   const topology = await testTopology(
-    unchecked({ pipelines: [definition, { name: 'p', handling }], propagator: 'log', topics, log() {} }),
+    unchecked({ pipelines: [definition, { name: 'p', handling }], propagator: 'log', topics }),
   );
   end = () => topology.close();
   const out = () => topology.events('out').map(({ event }) => `${event.partitionkey} ${JSON.stringify(event.data)}`);
