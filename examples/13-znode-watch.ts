@@ -26,7 +26,7 @@ const config = {
 /** Prints the events that this group has not seen yet, up to one of this type for this znode. */
 async function show(runtime: Runtime, until: string): Promise<void> {
   const consumer = await runtime.consumer('stock-changes', { group: 'shop' });
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const deliveries = (await consumer.pull()) ?? [];
     for (const { event } of deliveries) {
       console.log(event.type, JSON.stringify(event.data));

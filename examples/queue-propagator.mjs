@@ -1,4 +1,4 @@
-/** A propagator of your own: a bounded queue in memory for each consumer group. See docs/reference/propagators.md. */
+/** A propagator of your own: a bounded queue in memory for each consumer group. See docs/writing-plugins.md#write-a-propagator. */
 
 import { EventEmitter, once } from 'node:events';
 import { definePropagator, keyOf } from 'threadkeeper/plugin';

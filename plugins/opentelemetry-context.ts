@@ -7,8 +7,7 @@ import type { EnterContext } from 'threadkeeper/plugin';
 
 /** A span cannot cross threads, so pool threads get its identity. */
 type CarriedSpan =
-  | { readonly span: Api.Span }
-  | (Omit<Api.SpanContext, 'traceState'> & { readonly state: string | undefined });
+  { readonly span: Api.Span } | (Omit<Api.SpanContext, 'traceState'> & { readonly state: string | undefined });
 
 export default async function create(): Promise<EnterContext> {
   const { context, trace, createContextKey, createTraceState, ROOT_CONTEXT } = await import('@opentelemetry/api');

@@ -8,6 +8,13 @@
  * follow OpenTelemetry's semantic conventions for messaging. The span `process TOPIC` is the active one in `handle` and `onTimer`.
  * An event that you publish without a `traceparent` gets a span `send TOPIC` too. It is a child of your active span.
  * Each other attempt gets a span with its error, which is active in your code: `job NAME`, `consume TOPIC`, or the name of a step.
+ * That span has the attributes `threadkeeper.pipeline`, `.kind`, `.key`, `.attempt` and `.outcome`. No span is active in `handleBatch`.
+ * Code on a worker thread cannot add to its span.
+ * Kafka clients must set `traceparent`, or their event's timers, tasks and steps don't share a trace.
+ *
+ * The metrics are `threadkeeper.attempt.duration`, `messaging.process.duration`, `messaging.client.sent.messages` and
+ * `messaging.client.consumed.messages`. They leave out timers and cancels, and count the start of a job or a run when that ends. Their
+ * `error.type` is `dead_letter`, `failed` for a job or a run, or the name of an attempt's error.
  */
 
 import { createRequire } from 'node:module';

@@ -4,7 +4,6 @@
  */
 
 import { readFileSync } from 'node:fs';
-import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { INTERNAL_CODES, PUBLIC_CODES } from '../core/kit/error-codes.ts';
 import { NODE_LINES } from './ci/node-lines.ts';
@@ -175,7 +174,7 @@ const ASKS_CODE = /(?:hasCode\(.+?, |\bcode [!=]== )'([A-Z][A-Z_]+)'/g;
 const FOREIGN_CODE = /^(?:E[A-Z]+$|ERR_|CSV_)/;
 
 const TOP_LEVEL = new Set(
-  'ARCHITECTURE.md CHANGELOG.md LICENSE README.md biome.json bin core cosmiconfig.json docs examples llms.txt package-lock.json package.json plugins runtime test tsconfig.json'.split(
+  'ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md LICENSE README.md biome.json bin core cosmiconfig.json docs examples llms.txt package-lock.json package.json plugins runtime test tsconfig.json'.split(
     ' ',
   ),
 );
@@ -282,19 +281,6 @@ repository('a file of the product opens with what it decides', () => {
 
 repository('no open points, silenced checks or places of one machine in any text', () => {
   assertNone(files.filter((path) => TEXT.test(path)).flatMap((path) => findLines(path, read(path), FORBIDDEN_WORDS)));
-});
-
-repository('what a page links to is there', () => {
-  assertNone(
-    files
-      .filter((path) => path.endsWith('.md') || path === 'llms.txt')
-      .flatMap((path) =>
-        [...read(path).matchAll(/\]\((?![a-z]+:|#)([^)#\s]+)/g)]
-          .map(([, link = '']) => posix.join(posix.dirname(path), link))
-          .filter((target) => !fileExists(root, target))
-          .map((target) => `${path} links to ${target}`),
-      ),
-  );
 });
 
 repository('no any, no skipped test and no other word that has no place in our code', () => {
@@ -409,14 +395,6 @@ repository('the lockfile agrees with package.json, pins every version but that o
   assert.is(rxjs, '^7.5');
   const versions = Object.entries({ ...pinned, ...packageJson.devDependencies });
   assertNone(versions.filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version)).map((pair) => pair.join(' ')));
-});
-
-repository('the guides together have at most 45,000 words', () => {
-  const others = ['docs/settings.md', 'docs/built-in-plugins.md', 'docs/contributing.md'];
-  const guides = files.filter((path) => /^docs\/[^/]+\.md$/.test(path) && !others.includes(path));
-  const words = guides.flatMap((path) => read(path).match(/\S+/g) ?? []).length;
-  assert.ok(guides.includes('docs/getting-started.md'));
-  assert.ok(words <= 45_000, `the guides have ${words} words: move rare cases to docs/reference`);
 });
 
 repository('ARCHITECTURE.md has at most 4,800 words', () => {

@@ -36,7 +36,7 @@ export function formerTopicProblems(reader: PipelineShape, all: readonly Pipelin
     .filter(({ topic }) => read.includes(topic))
     .map(({ topic, instead }) => ({
       key: topic === reader.topic ? 'topic' : 'generator',
-      expected: `another topic, because a definition stores nothing in this one since release 0.2. Read ${instead}`,
+      expected: `another topic, because a stream stores nothing in this one since release 0.2. Read ${instead}`,
       found: topic,
     }));
 }

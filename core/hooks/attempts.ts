@@ -1,16 +1,23 @@
 /** What plugins see of an attempt: one call of a handler, a task, a job, a step, `mapAsync` or a consumer's work (E420). */
 
-/** What the hook `attempting` receives. */
+/**
+ * What the hook `attempting` receives.
+ *
+ * Both hooks for attempts run on the main thread, and get the attempt's event as a second argument. For a handler's events and
+ * timers, `attempting` comes late, just before `attempted`. Each event of a `handleBatch` is one attempt, but a consumer's batch
+ * is one in all. A crash loses the reports of the attempts that it interrupts. If a web process consumes, pass your plugins to its
+ * `defineApp` too: it calls only these two hooks.
+ */
 export interface AttemptInfo {
   /** Pairs `attempting` with `attempted`. No other attempt in this process has it. */
   readonly id: string;
-  /** A workflow's `run` is reported only if it throws. A call of `onTask` or `mapAsync` is an `event`, and so is a definition's step that throws. */
+  /** A workflow's `run` is reported only if it throws. A call of `onTask` or `mapAsync` is an `event`, and so is a stream's step that throws. */
   readonly kind: 'event' | 'timer' | 'task' | 'job' | 'step' | 'undo' | 'onFailure' | 'consume' | 'run';
   /** For a consumer, its group. */
   readonly pipeline: string;
   /** Null for an event without a key, and for a consumer's batch of several keys. */
   readonly key: string | null;
-  /** The type of an event, or the name of a timer, task, job, step or workflow. For a consumer, its topic. For a definition, its step. */
+  /** The type of an event, or the name of a timer, task, job, step or workflow. For a consumer, its topic. For a stream, its step. */
   readonly name: string;
   /** From 1. A consumer has no retries, so its number is always 1. */
   readonly attempt: number;

@@ -13,7 +13,14 @@ interface LogMethod {
   (message: string, detail?: unknown, ...values: unknown[]): void;
 }
 
-/** The log of a job, a step, a task or a workflow's `run`. Each line gets its pipeline, key and attempt. */
+/**
+ * The log of a job, a step, a task or a workflow's `run`. Each line gets its pipeline, key and attempt.
+ *
+ * Each method takes a message with fields or an error, in either order. An error becomes the field `err`. Further values fill
+ * placeholders, as in `log.info('sent to %s', name)`. If you name a field `pipeline`, `key` or `attempt`, it gets an underscore,
+ * as in `_key`. The console and worker threads copy fields as JSON, with up to 1,000 values and 10 levels in each. The web page
+ * shows a run's recent warnings and errors, but never their fields.
+ */
 export interface ContextLog {
   /** Only a logger that you pass to `defineApp` gets these lines. */
   debug: LogMethod;

@@ -46,7 +46,7 @@ export interface Plugin {
   readonly name: string;
   /** The plugin's version, which other plugins can check with `requires`. */
   readonly version?: string;
-  /** The supported Threadkeeper versions, as an npm range (`^0.1.0`). Other versions refuse to load the plugin. */
+  /** The supported Threadkeeper versions, as an npm range (`^0.2.0`). Other versions refuse to load the plugin. */
   readonly engine?: string;
   /**
    * Plugins that must be loaded first, as a map from name to version range (`*` for any). Their hooks run before this
@@ -82,6 +82,13 @@ export interface PluginHost {
 /**
  * The `app` that a plugin's `apply` receives: the calls and observables of an `App`, without `start` and `stop`. A subscription made in
  * `apply` gets the first event after the start, and completes before the hook `stop`. Calls wait for the start, except `get` and `set`.
+ *
+ * If your subscriber throws, the log names the plugin, and the subscription continues. An observable that fails without an `error`
+ * callback is logged, and subscribed again after a second. A reload that replaces a step's plugin ends its subscriptions, so use
+ * `consume` there to miss no event.
+ *
+ * On a worker thread, in `config lint` and in a guest, subscriptions emit nothing, and the calls in `apply` are not made. Later calls on a
+ * worker thread reject: return the change from the handler, or set `threads: 0`.
  */
 // biome-ignore lint/suspicious/noEmptyInterface: runtime/app/calls/plugin-app adds the members
 export interface PluginApp {}
@@ -144,11 +151,16 @@ export interface GeneratorDefinition<Options> extends StepDefinition<Options> {
    * Lets the runtime ask for more events while it is still storing earlier ones, and batch single events. Returning
    * from `yield` then no longer means that the events are stored, and you must not modify an event after yielding it.
    * Default false.
+   *
+   * A batch has up to 1,024 events. A crash loses them, unless you resume from a checkpoint.
    */
   readonly readAhead?: boolean;
   /**
    * Starts the generator again after any error except a `NonRetryableError`. The wait is 1 s, and doubles up to 30 s. By default, only an
    * `UnavailableError` does that, and only if the generator has a checkpoint, acknowledges, or has yielded no event.
+   *
+   * An error with `retryAfterMs` can ask for a wait of up to an hour. The wait is 1 s again after a stored event, or
+   * after 30 s without an error.
    */
   readonly restart?: boolean;
   /**

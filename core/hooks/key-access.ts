@@ -11,7 +11,11 @@ export interface KeyDeclarations<HasEntries extends boolean = boolean, HasLabels
   readonly entries?: HasEntries | undefined;
   /** Gives each key labels, by which you can list and count keys. `defineHandler` then enables state too. Default false. */
   readonly labels?: HasLabels | undefined;
-  /** How programs see a key's state. Default: as it is stored. */
+  /**
+   * How programs see a key's state. Default: as it is stored.
+   *
+   * Exports and the timeline ignore it, and so do `states` and `setState` with `raw: true`.
+   */
   readonly view?: StateView | undefined;
 }
 
@@ -19,7 +23,11 @@ export interface KeyDeclarations<HasEntries extends boolean = boolean, HasLabels
 export interface Entries {
   /** Resolves with undefined if there is no such entry. */
   get<Value = unknown>(name: string): Promise<Value | undefined>;
-  /** Resolves with entries in the order of their names. */
+  /**
+   * Resolves with entries in the order of their names.
+   *
+   * It loads all that you select, so page through a large key with `after` and `limit`.
+   */
   list<Value = unknown>(options?: EntriesOptions): Promise<Entry<Value>[]>;
 }
 

@@ -3,8 +3,10 @@
  */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
-import type { OperatorOutput } from './operator.ts';
-import type { PluginLog } from './steps.ts';
+import { USUAL_AHEAD_MS } from '../events/operators/event-clock.ts';
+import { derived, type Field, number, optional, text } from '../kit/fields.ts';
+import type { Discard, OperatorOutput } from './operator.ts';
+import type { Clock, PluginLog } from './steps.ts';
 
 /** How far in the future an event's time may be by default: one hour, like Kafka's limit for timestamps. */
 export const DEFAULT_AHEAD_MS = 3_600_000;
@@ -14,7 +16,15 @@ type Topic = string | null;
 
 /** An operator's output for an event that lacks the part that it needs as a key. */
 export function discardWithoutKey(event: CloudEvent, part: string, topic: Topic): OperatorOutput {
-  return { event, topic, discard: { cause: 'no-key', detail: `event ${event.id} has no ${part}` } };
+  const option = part === 'key' ? 'keyBy' : 'the option by';
+  return {
+    event,
+    topic,
+    discard: {
+      cause: 'no-key',
+      detail: `event ${event.id} has no ${part}; give it one, or choose another key with ${option}`,
+    },
+  };
 }
 
 /** An operator's output for an event whose time is too far in the future. */
@@ -28,6 +38,32 @@ export function discardLate(event: CloudEvent, watermarkMs: number, topic: Topic
   const behindMs = watermarkMs - Date.parse(event.time ?? '');
   const detail = `event ${event.id} is from ${event.time}, ${behindMs} ms behind the watermark; raise outOfOrderMs to wait longer`;
   return { event, topic, discard: { cause: 'late', detail } };
+}
+
+/** @internal For a late event that an operator has counted, but not in all its results. */
+export function partlyLateDiscard(id: string, time: string | undefined): Discard {
+  const detail = `event ${id} is from ${time}. It counts from now on, but earlier results may lack it; raise outOfOrderMs to wait longer`;
+  return { cause: 'late', detail };
+}
+
+/** @internal */
+export const AHEAD_FIELD = derived<number | undefined>(number({ min: 0, max: 1e15, whole: true }));
+
+/** @internal What the option `aheadMs` of `window` or `join` means. A test may use any times, whatever its virtual clock says. */
+export function aheadRulesOf(aheadMs: number | undefined, { isVirtual }: Pick<Clock, 'isVirtual'>) {
+  if (aheadMs !== undefined || isVirtual === true) return { aheadMs: aheadMs ?? DEFAULT_AHEAD_MS };
+  return { aheadMs: USUAL_AHEAD_MS, distrustsAhead: true };
+}
+
+/** @internal The option `discarded`: a topic, null to drop such events, or absent for dead letters. */
+export type Discarded = string | null | undefined;
+
+/** @internal */
+export const DISCARDED_FIELD: Field<Discarded> = derived<Discarded>(optional(text()));
+
+/** @internal Sends a discard of a built-in operator where its option `discarded` says. */
+export function setAside(output: OperatorOutput, discarded: Discarded): OperatorOutput {
+  return discarded === undefined ? { ...output, letter: true } : { ...output, topic: discarded };
 }
 
 /** Returns a function that logs only its first warning. */

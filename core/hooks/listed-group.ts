@@ -18,6 +18,8 @@ export interface ListedOffset {
   readonly offset: number;
   /** False if a move, a tool or another program has set it. */
   readonly isOurs: boolean;
+  /** Its app still runs, or has not stopped cleanly. So that app's state may have later events. */
+  readonly mayLag?: boolean;
 }
 
 /** @internal */

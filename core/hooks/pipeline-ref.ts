@@ -3,7 +3,7 @@
 import { propertiesOf } from '../kit/properties.ts';
 import type { Plugin } from './define.ts';
 
-/** What a definition's `kept` returns: a name such as `site/days`, with the type of that table's values. */
+/** What a stream's `kept` returns: a name such as `site/days`, with the type of that table's values. */
 export type KeptTable<Value = unknown, HasHistory extends boolean = boolean> = string & {
   /** Only for the compiler. */
   readonly '~kept'?: Value;
@@ -13,9 +13,7 @@ export type KeptTable<Value = unknown, HasHistory extends boolean = boolean> = s
 
 /** A pipeline's name, what `definePipeline` returns, or one of its tables. The last two also give the type of the state. */
 export type PipelineRef<State> =
-  | string
-  | KeptTable<State>
-  | (Pick<Plugin, 'name' | 'apply'> & { readonly '~kept'?: State });
+  string | KeptTable<State> | (Pick<Plugin, 'name' | 'apply'> & { readonly '~kept'?: State });
 
 /** Like `PipelineRef`, for a `keep` with `historyMs`. */
 export type HistoryRef<Value> = (string | Pick<Plugin, 'name' | 'apply'>) & {

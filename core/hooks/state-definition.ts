@@ -32,7 +32,7 @@ export function describeChange(effects: ChangeEffects, before: unknown, after: u
   const sentences = [...new Set(changed.flatMap(({ effect }) => effect ?? []))];
   if (sentences.length === 0) return { text: `${what}. Its state continues as it is`, touchesState: false };
   const advice =
-    'To compute everything under the new options, run "threadkeeper events reprocess". For the tables of a definition, "threadkeeper events backfill" is enough';
+    'To compute everything under the new options, run "threadkeeper events reprocess". For the tables of a stream, "threadkeeper events backfill" is enough';
   return { text: [what, ...sentences, advice].join('. '), touchesState: true };
 }
 
@@ -50,7 +50,7 @@ export class StateDefinition<Options extends object> {
 
   constructor(given: StateDefinitionOptions<Options>) {
     this.#given = given;
-    this.#text = JSON.stringify(given.options);
+    this.#text = textOf(given.options);
   }
 
   /** Call it before you change the state. @returns the options that the state had, as JSON values, if they were others */
@@ -92,5 +92,10 @@ function parsed(text: string): StoredOptions {
 }
 
 function asStored(options: unknown): StoredOptions {
-  return isPlain(options) ? JSON.parse(JSON.stringify(options)) : {};
+  return isPlain(options) ? JSON.parse(textOf(options)) : {};
+}
+
+/** An option that is not set counts as null, so that setting it later is a change. */
+function textOf(options: object): string {
+  return JSON.stringify(Object.fromEntries(Object.entries(options).map(([name, value]) => [name, value ?? null])));
 }

@@ -18,6 +18,11 @@ export interface TaskSetting<Data = unknown> {
   /**
    * Lets the task begin before the result that starts it is committed, if a slot is free. If it then ends within milliseconds, its start
    * and its outcome share one commit. The task must not rely on that result being durable. Default false.
+   *
+   * The result that starts it waits for up to a second, or 25 ms if somebody waits for that result. A task that takes
+   * longer, is retried, writes a chunk or stores a checkpoint is stored like any other. After a crash, the event is
+   * handled again with `isUncertain` in its context. So don't use it if you need a record of each task that may have
+   * run, as an undo does.
    */
   readonly eager?: boolean | undefined;
   /**
@@ -31,7 +36,19 @@ export interface TaskSetting<Data = unknown> {
   readonly redrive?: boolean | undefined;
 }
 
-/** A request that a task sends. */
+/**
+ * A request that a task sends.
+ *
+ * It is emitted with the commit, and its reply is kept through pauses and restarts. To a `memory` topic, it needs a
+ * `timeoutMs`. A failure has a request's reason as its `code`. After `timeout`, `cancelled` or `duplicate`, the event
+ * may still take effect.
+ *
+ * To withdraw a queued request, give its event a `withdrawid`, and later emit any event with that value as `withdraws`.
+ * That holds for 90 days. A handler with tasks still gets the request, but not its redrive.
+ *
+ * Its key has at most 4,096 characters, and its reply 4 MB. The log warns daily of a request that is a day old and has
+ * no timeout.
+ */
 export interface TaskRequest {
   readonly topic: TopicRef;
   readonly event: EventInit;
@@ -39,13 +56,25 @@ export interface TaskRequest {
   readonly pipeline?: string | undefined;
   /** As for an emitted event. */
   readonly idFrom?: string | undefined;
-  /** If the event becomes a dead letter, `onTask` gets the code `dead-letter`, but the task stays open, and a redrive replies. */
+  /**
+   * If the event becomes a dead letter, `onTask` gets the code `dead-letter`, but the task stays open, and a redrive
+   * replies.
+   *
+   * `onTask` gets that outcome under the name `<name>#dead-letter`. If the letter is discarded, the task ends as
+   * `discarded`.
+   */
   readonly staysOpen?: boolean | undefined;
   /** How often you have sent it before with this `idFrom`. It then has a new id, and the first one in `redriveof`. Default 0. */
   readonly repeat?: number | undefined;
 }
 
-/** A result's `tasks`, by name. A setting aborts the task of that name, and starts after it has ended. `null` only aborts it. */
+/**
+ * A result's `tasks`, by name. A setting aborts the task of that name, and starts after it has ended. `null` only
+ * aborts it.
+ *
+ * The aborted task's outcome has the code `cancelled`. Neither `cancel` nor `state: null` aborts a task, but `setState`
+ * can.
+ */
 export type TaskSettings<Data = unknown> = Readonly<Record<string, TaskSetting<Data> | null | undefined>>;
 
 /** The first argument of `runTask`. */
@@ -68,7 +97,14 @@ export interface TaskContext<State = unknown> {
   readonly state?: State | undefined;
   /** Reads the key's entries, if the handler declares them. */
   readonly entries: Entries;
-  /** Adds a JSON chunk to the key's stream, for `runtime.stream`. It returns at once, and does nothing once this attempt is over. */
+  /**
+   * Adds a JSON chunk to the key's stream, for `runtime.stream`. It returns at once, and does nothing once this attempt
+   * is over.
+   *
+   * Quick chunks are committed together, every 200 ms. It throws for a chunk of over 1,048,576 characters of JSON, or
+   * if 16,777,216 characters are uncommitted: `await checkpoint(…)` waits for their commit. A result with `stream:
+   * null` discards the key's chunks.
+   */
   readonly write: (chunk: unknown) => void;
   /** Stores JSON for the next attempt, and resolves once that is durable. Rejects if this attempt is over. */
   readonly checkpoint: (value: unknown) => Promise<void>;
@@ -80,7 +116,11 @@ export interface TaskContext<State = unknown> {
 export interface TaskError extends Error {
   /** `timeout`, `cancelled`, `crashed`, `invalid-result`, `write-refused`, a request's reason, or the `code` of the thrown error. */
   readonly code?: string | number;
-  /** True if an attempt may have taken effect: it was aborted or interrupted, or its result could not be stored. */
+  /**
+   * True if an attempt may have taken effect: it was aborted or interrupted, or its result could not be stored.
+   *
+   * That includes a task that was due during a restart or a rebalance.
+   */
   readonly isUncertain: boolean;
 }
 

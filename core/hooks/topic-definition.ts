@@ -76,6 +76,10 @@ export class EventDataError extends EventFormatError {
  * does not create the topic: the configuration does that.
  *
  *     export const orders = defineTopic('orders', Order, { reply: Receipt });
+ *
+ * You send the schema's input, which is stored, and receive its output. So a field that the schema strips is still
+ * stored. Invalid data makes `publish` and `request` reject, fails a handler's attempt that emits it, and is a gap in
+ * `events`.
  */
 export function defineTopic<Input, Output, ReplyInput = unknown, Reply = unknown>(
   name: string,

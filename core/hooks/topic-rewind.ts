@@ -20,13 +20,20 @@ export interface StoredEvent {
   readonly timeMs?: number | undefined;
 }
 
+export interface TopicCleanup {
+  readonly policy: 'delete' | 'compact' | 'both';
+  readonly retentionMs: number | null;
+  /** Whether it has a retention by size. */
+  readonly hasSizeLimit: boolean;
+}
+
 export interface TopicRewind {
   /** When the topic stored the event; null if that is unknown. @param isForeign  another program wrote it, and chose its timestamp */
   storedMsOf(stored: StoredEvent, isForeign: boolean): number | null;
   /** Whether the topic replaces each record's timestamp, as with `LogAppendTime`. */
   stampsRecords(): Promise<boolean>;
   /** How it removes events. Null if its broker does not say. If absent, it removes none. */
-  cleanup?(): Promise<{ readonly policy: 'delete' | 'compact' | 'both'; readonly retentionMs: number | null } | null>;
+  cleanup?(): Promise<TopicCleanup | null>;
   /** By partition. */
   offsetsAt(place: TopicPlace, signal: AbortSignal): Promise<readonly number[]>;
   /** Sets a group's offsets without joining it. Its members can no longer commit what they have read. */

@@ -65,6 +65,9 @@ export interface ZnodeSource {
  *
  *     export const discount = defineZnode('/flags/discount', z.number(), { default: 0 });
  *
+ * While its value is invalid, readers get the last good one. For that, writers keep up to five earlier values under
+ * `/threadkeeper/last-good`, until the znode is deleted. A plain ZooKeeper client keeps none.
+ *
  * @throws RangeError for an invalid path; TypeError for a default that the schema refuses
  */
 export function defineZnode<Input, Output>(

@@ -5,7 +5,9 @@
 
 /** These are in an error's `code`, where users see them. */
 export const PUBLIC_CODES = `CLOSED CONFIG CONNECTION_LOST CONTROL_DOWN DISK_FULL IDS_FULL NOT_RUNNING OTHER_DATA PLUGIN
-  REFUSED RUNTIME_CLOSED TOO_MANY_PUBLISHES UNKNOWN_PIPELINE UNKNOWN_REQUEST UNREACHABLE USAGE`.split(/\s+/);
+  REFUSED RUNTIME_CLOSED TOO_MANY_PUBLISHES UNKNOWN_OUTCOME UNKNOWN_PIPELINE UNKNOWN_REQUEST UNREACHABLE USAGE`.split(
+  /\s+/,
+);
 
 /** These are under a symbol. A failure stores its error's `code`, and they must never become part of stored data. */
 export const INTERNAL_CODES = [

@@ -20,19 +20,23 @@ export function isoTime(timeMs: number): string {
 
 const USUAL_LENGTH = '2024-05-01T10:00:00.000Z'.length;
 const [DASH, COLON, DOT, UPPER_T, UPPER_Z] = [0x2d, 0x3a, 0x2e, 0x54, 0x5a];
-let lastDay = { date: Number.NaN, startMs: Number.NaN };
+const spelled = new Uint8Array(USUAL_LENGTH);
+let lastDay = { date: -1, startMs: Number.NaN };
 /** Events that were published together have the same time. */
 let lastUnusual = { text: '', timeMs: Number.NaN };
 
 /** Like `Date.parse`, but faster for a text in the form of `isoTime` that has the same date as the one before. */
 export function parseIsoTime(text: string): number {
-  if (!hasUsualSeparators(text)) return parseUnusual(text);
-  const ofDayMs = ofDayMsIn(text);
-  const date =
-    twoDigitsAt(text, 0) * 1e6 + twoDigitsAt(text, 2) * 1e4 + twoDigitsAt(text, 5) * 100 + twoDigitsAt(text, 8);
-  if (Number.isNaN(ofDayMs + date)) return parseUnusual(text);
-  if (date !== lastDay.date) lastDay = { date, startMs: Date.parse(text) - ofDayMs };
-  return lastDay.startMs + ofDayMs;
+  // A plugin in JavaScript may pass anything.
+  if (typeof text !== 'string' || text.length !== USUAL_LENGTH) return parseUnusual(text);
+  let all = 0;
+  for (let at = 0; at < USUAL_LENGTH; at += 1) {
+    const unit = text.charCodeAt(at);
+    spelled[at] = unit;
+    all |= unit;
+  }
+  const timeMs = all < 0x80 ? usualTimeMsAt(spelled, 0, USUAL_LENGTH) : Number.NaN;
+  return Number.isNaN(timeMs) ? parseUnusual(text) : timeMs;
 }
 
 function parseUnusual(text: string): number {
@@ -40,39 +44,53 @@ function parseUnusual(text: string): number {
   return lastUnusual.timeMs;
 }
 
-/** A decoded time is a slice of a longer string. For those, a pattern or a comparison costs more than reading each character. */
-function hasUsualSeparators(text: string): boolean {
+/** Reads a time from bytes. NaN unless they have the form of `isoTime`, and `Date.parse` accepts them. */
+export function usualTimeMsAt(bytes: Uint8Array, from: number, to: number): number {
+  if (to - from !== USUAL_LENGTH || !hasUsualSeparators(bytes, from)) return Number.NaN;
+  const century = twoDigitsAt(bytes, from);
+  const year = twoDigitsAt(bytes, from + 2);
+  const month = twoDigitsAt(bytes, from + 5);
+  const day = twoDigitsAt(bytes, from + 8);
+  const ofDayMs = ofDayMsAt(bytes, from + 11);
+  if ((century | year | month | day | ofDayMs) < 0) return Number.NaN;
+  const date = ((century * 100 + year) * 100 + month) * 100 + day;
+  if (date !== lastDay.date)
+    lastDay = { date, startMs: Date.parse(String.fromCharCode(...bytes.subarray(from, to))) - ofDayMs };
+  return lastDay.startMs + ofDayMs;
+}
+
+function hasUsualSeparators(bytes: Uint8Array, at: number): boolean {
   return (
-    // A plugin in JavaScript may pass anything.
-    typeof text === 'string' &&
-    text.length === USUAL_LENGTH &&
-    text.charCodeAt(4) === DASH &&
-    text.charCodeAt(7) === DASH &&
-    text.charCodeAt(10) === UPPER_T &&
-    text.charCodeAt(13) === COLON &&
-    text.charCodeAt(16) === COLON &&
-    text.charCodeAt(19) === DOT &&
-    text.charCodeAt(23) === UPPER_Z
+    bytes[at + 4] === DASH &&
+    bytes[at + 7] === DASH &&
+    bytes[at + 10] === UPPER_T &&
+    bytes[at + 13] === COLON &&
+    bytes[at + 16] === COLON &&
+    bytes[at + 19] === DOT &&
+    bytes[at + 23] === UPPER_Z
   );
 }
 
-/** NaN unless a clock can show it. */
-function ofDayMsIn(text: string): number {
-  const hours = twoDigitsAt(text, 11);
-  const minutes = twoDigitsAt(text, 14);
-  const seconds = twoDigitsAt(text, 17);
-  if (hours > 23 || minutes > 59 || seconds > 59) return Number.NaN;
-  return ((hours * 60 + minutes) * 60 + seconds) * 1000 + twoDigitsAt(text, 20) * 10 + digitAt(text, 22);
+/** Reads `10:00:00.000`. -1 unless a clock can show it. */
+function ofDayMsAt(bytes: Uint8Array, at: number): number {
+  const hours = twoDigitsAt(bytes, at);
+  const minutes = twoDigitsAt(bytes, at + 3);
+  const seconds = twoDigitsAt(bytes, at + 6);
+  const hundredths = twoDigitsAt(bytes, at + 9);
+  const ms = digitAt(bytes, at + 11);
+  if ((hours | minutes | seconds | hundredths | ms) < 0 || hours > 23 || minutes > 59 || seconds > 59) return -1;
+  return ((hours * 60 + minutes) * 60 + seconds) * 1000 + hundredths * 10 + ms;
 }
 
-function twoDigitsAt(text: string, at: number): number {
-  return digitAt(text, at) * 10 + digitAt(text, at + 1);
+/** Negative unless both are digits. */
+function twoDigitsAt(bytes: Uint8Array, at: number): number {
+  return digitAt(bytes, at) * 10 + digitAt(bytes, at + 1);
 }
 
-/** NaN for any other character. */
-function digitAt(text: string, at: number): number {
-  const digit = text.charCodeAt(at) - ZERO;
-  return digit >= 0 && digit <= 9 ? digit : Number.NaN;
+/** Any other byte gives a number so far below zero that no other digit makes up for it. */
+function digitAt(bytes: Uint8Array, at: number): number {
+  const digit = (bytes[at] as number) - ZERO;
+  return digit >= 0 && digit <= 9 ? digit : -100;
 }
 
 /** The times of a stream differ, but most share their second with the one before. */

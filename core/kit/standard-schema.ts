@@ -16,8 +16,7 @@ export interface StandardSchema<Input = unknown, Output = Input> {
 
 /** The result of a Standard Schema's validation: the output, or the problems. */
 export type StandardResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly StandardIssue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly StandardIssue[] };
 
 /** One problem that a Standard Schema has found. */
 export interface StandardIssue {

@@ -66,6 +66,15 @@ export function parseTime(text: string, order?: DateOrder, zone = 'UTC'): number
   return firstMomentAt(timeMs, lastZone.localTime);
 }
 
+const AGE = /^(\d{1,9})(ms|s|m|h|d)$/;
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: SECOND_MS, m: MINUTE_MS, h: HOUR_MS, d: DAY_MS };
+
+/** Null unless the text is an age, such as `15m`. */
+export function timeAgo(text: string, nowMs: number): number | null {
+  const [, count, unit = ''] = AGE.exec(text) ?? [];
+  return count === undefined ? null : Math.max(0, nowMs - Number(count) * (UNIT_MS[unit] ?? 0));
+}
+
 /** Loading a zone costs many times what reading a time does. */
 let lastZone: { readonly name: string; readonly localTime: (timeMs: number) => number } | undefined;
 

@@ -3,7 +3,7 @@
 import { isIP } from 'node:net';
 import { site } from './site.mjs';
 
-/** In one import, which sorts them in memory. */
+/** In one import. The topic remembers so many ids. */
 export const HITS_MAX = 1_000_000;
 const CHARS_MAX = 500;
 const BATCH = 2000;
@@ -19,20 +19,14 @@ export function eventOf(name, { ip, path, agent = '' }) {
   return { type: 'hit', source: name, partitionkey: name, data };
 }
 
-/** Resolves once the tables count these events. Each has a `time` in UTC. */
+/** Resolves once the tables count these events. Each has a `time`, and their order does not matter. */
 export async function importHits(app, events) {
+  for (let at = 0; at < events.length; at += BATCH) await app.publish('hits', events.slice(at, at + BATCH));
   await app.catchUp('site');
-  const isFirst = (await sitesOf(app)).length === 0;
-  const sorted = events.toSorted((a, b) => Number(a.time > b.time) - Number(a.time < b.time));
-  for (let at = 0; at < sorted.length; at += BATCH) await app.publish('hits', sorted.slice(at, at + BATCH));
-  await app.catchUp('site');
-  // Newer hits have closed the windows of these, before the import or during it.
-  const isBackfilled = !isFirst || (await app.statusOf('site')).discarded?.late > 0;
-  // The tables keep their old values, and count live hits, until the new ones are ready.
-  if (isBackfilled) await app.backfill(site);
-  // This ends the last visits. The margin is for live hits that are on their way.
+  // The other tables take hits in any order. But for a session, late ones are dead letters until a backfill.
+  if ((await app.deadLetters('site')).length > 0) await app.backfill(site.kept('visits'));
+  // This ends the last visits, even if no hit follows.
   await app.advanceTime('site', Date.now() - 60_000);
-  return { isBackfilled };
 }
 
 /** The sites that have hits. */

@@ -31,8 +31,8 @@ for (const file of files) {
 if (events.length === 0) refuse('nothing was imported: there are no page views');
 
 try {
-  const { isBackfilled } = await importHits(app, events);
-  console.log(isBackfilled ? 'imported, and computed all tables again' : 'imported');
+  await importHits(app, events);
+  console.log('imported');
 } catch (error) {
   console.error(`${error.message}\nthe import is incomplete: fix that, and repeat it within a day`);
   process.exitCode = 1;

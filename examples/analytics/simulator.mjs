@@ -31,13 +31,13 @@ function* visit() {
 
 /** The sites grow, and are busiest in the afternoons of weekdays. */
 function* lastMonth() {
-  const endMs = Date.now() - 60_000;
+  const endMs = Date.now() - 200_000;
   for (let ms = endMs - 30 * DAY; ms < endMs; ms += 140_000) {
     const daily = 0.6 + 0.4 * Math.cos(2 * Math.PI * (ms / DAY - 0.6));
     const weekly = new Date(ms).getUTCDay() % 6 === 0 ? 0.7 : 1;
     if (Math.random() > daily * weekly * (1 - (endMs - ms) / (45 * DAY))) continue;
-    for (const [at, hit] of [...visit()].entries())
-      yield { ...eventOf(hit.site, hit), time: new Date(ms - at * 40_000).toISOString() };
+    for (const [at, hit] of [...visit()].slice(0, 7).entries())
+      yield { ...eventOf(hit.site, hit), time: new Date(ms + at * 20_000).toISOString() };
   }
 }
 

@@ -9,14 +9,15 @@ const DAY = 24 * HOUR;
 const ROBOT = /bot\b|crawl|spider|monitor|probe|health/i;
 export const timezone = process.env.TIMEZONE ?? 'UTC';
 
+const isHuman = (hit) => !ROBOT.test(hit.agent);
 const count = { by: 'count' };
 const visitors = { by: 'distinct', of: (hit) => hit.ip };
 const pages = { by: 'top', of: (hit) => hit.path };
 const countries = { by: 'top', of: (hit) => hit.country };
 
 export const site = definePipeline('site', (from) => {
-  const hits = from('hits', { outOfOrderMs: 2000, idleMs: 2000 })
-    .filter((hit) => !ROBOT.test(hit.agent))
+  const hits = from('hits')
+    .filter(isHuman)
     .mapAsync(async ({ ip, path }, { key }) => ({ site: key, ip, path, country: await countryOf(ip) }));
 
   return [

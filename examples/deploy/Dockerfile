@@ -3,12 +3,12 @@
 #   docker run --init --read-only --tmpfs /tmp -v shop:/data -p 2181:2181 --restart unless-stopped --stop-timeout 90 \
 #     -e THREADKEEPER_DATA_DIR=/data -e THREADKEEPER_HOST=0.0.0.0 shop
 # With an external ensemble it needs no volume, and one address: -e THREADKEEPER_CONNECT=zookeeper:2181
-FROM node:22 AS packages
+FROM node:26 AS packages
 WORKDIR /app
 COPY package.json package-lock.json *.tgz ./
 RUN npm ci --omit=dev
 
-FROM node:22-slim
+FROM node:26-slim
 WORKDIR /app
 COPY --from=packages /app/node_modules node_modules
 COPY package.json .threadkeeperrc.json ./
@@ -16,7 +16,7 @@ COPY plugins plugins
 RUN install -d -m 700 -o node -g node /data
 
 # These go before the same settings of the configuration file. Inside a container, 0.0.0.0 is its own network.
-# A smaller young generation saves memory under load. docs/memory.md says when to add --max-old-space-size.
+# A smaller young generation saves memory under load. docs/limits.md says when to add --max-old-space-size.
 ENV NODE_ENV=production \
     NODE_OPTIONS=--max-semi-space-size=8 \
     THREADKEEPER_ADMIN_HOST=0.0.0.0 \

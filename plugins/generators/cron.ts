@@ -91,7 +91,7 @@ export default defineGenerator({
       let due = calendar.next(isFirstRun ? readyMs : missed.resumeAfter(before.lastMs, readyMs));
       if (due === null) log.warn(`cron: ${schedule} never fires again`);
       if (!hasCheckpoints) yield* missed.recordNext(due?.getTime() ?? null, readyMs);
-      for (let { made } = before; due !== null && (count === null || made < count); ) {
+      for (let { made } = before; due !== null && (count === null || made < count);) {
         const at = readClocks(clock);
         const setByMs = at.nowMs - from.nowMs - (at.elapsedMs - from.elapsedMs);
         // A virtual clock skips the checks before it is set.

@@ -8,8 +8,19 @@
  * inputs and the pipeline's own topic must be on `log` or `kafka`, and `overflow` must be `wait`.
  *
  * `time` is a date or a Unix time, as in `map`, and the merge sorts by it. An event that lacks it keeps its own time, and one that lacks
- * the part `key` gets no key. The log warns once of each. [The guide](joins-and-windows.md) has examples, and [the reference](reference/time.md#several-inputs) says what `merge`
+ * the part `key` gets no key. The log warns once of each. [The guide](joins.md) has examples, and [the reference](windows.md#events-from-your-own-pipelines) says what `merge`
  * waits for.
+ *
+ * It waits for a silent input for its own `idleMs`, or else for the longest `idleMs` of the operators after it, or else
+ * for five seconds. It does not sort within a partition, so if `lookup` or your own operator follows, give each writer
+ * a topic of its own.
+ *
+ * Lag, `catchUp` and erasing include the inputs. To erase an event that got a new key, name both keys. `dedupeMs` on
+ * the merged topic applies across the inputs. A Kafka record without CloudEvents headers is passed on byte for byte, so
+ * don't give the merged topic `LogAppendTime`.
+ *
+ * A new input is read from its start. If you move a single topic with `events move`, pause the merge before the last
+ * copy, or its later events may come twice.
  */
 
 import {

@@ -4,7 +4,7 @@
  *     { "use": "forward", "options": { "topic": "shipments", "type": "shipped" } }
  *
  * Between `log` topics, forwarding is exactly once: the new event and the offset are committed in one transaction. A
- * [record](reference/kafka.md#forwarded-records) keeps its key, value and headers, unless the options change them. An event that has data,
+ * [record](kafka-clients.md#records-and-events) keeps its key, value and headers, unless the options change them. An event that has data,
  * but lacks the part that `key` or `data` names, becomes a dead letter. One without data, such as a tombstone, is forwarded.
  */
 

@@ -25,6 +25,7 @@
  * `{"count":3,"sum":6.3,"mean":2.1,"min":1.2,"max":3.1,"last":"…"}`, where `last` is the time of the last event handled. An event whose value
  * is missing (absent, `null`, an empty string, `NA`) counts in `count` and in `missing`, and is left out of the rest, as in SQL. Any other
  * value that is not a number fails the event, also in a group with `floor`. An event that lacks a group's part is left out of that group only.
+ * Characters that a znode's name cannot have are escaped as in a URL, so the group `a/b` is in `a%2Fb`.
  */
 
 import {
@@ -169,11 +170,14 @@ function floorTo(value: number, unit: number): number {
   return Number((multiple * unit).toPrecision(12));
 }
 
-/** Characters that ZooKeeper does not allow in names, including emoji. A slash would create another level. */
-const FORBIDDEN = /[/\p{Cc}\p{Co}\p{Cs}\u{fff0}-\u{10ffff}]/gu;
+/**
+ * Characters that ZooKeeper does not allow in names, including emoji, and the names `.` and `..`. A slash would create another level.
+ * A percent sign is escaped only if it looks like an escape, which is enough to keep any two names apart.
+ */
+const ESCAPED = /[/\p{Cc}\p{Co}\p{Cs}\u{fff0}-\u{10ffff}]|%(?=[\dA-F]{2})|^\.\.?$/gu;
 
-/** Null for names that ZooKeeper does not allow at all. */
+/** As in a URL: `a/b` becomes `a%2Fb`. Null for a blank name. */
 function znodeName(name: string): string | null {
-  const trimmed = name.trim().replace(FORBIDDEN, '_');
-  return trimmed === '' || trimmed === '.' || trimmed === '..' ? null : trimmed;
+  const escaped = (text: string): string => Buffer.from(text).toString('hex').toUpperCase().replace(/../g, '%$&');
+  return name.trim().replace(ESCAPED, escaped) || null;
 }

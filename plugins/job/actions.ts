@@ -27,6 +27,8 @@ export function finish(turn: Turn, job: Job, phase: 'done' | 'failed' | 'cancell
   job.phase = phase;
   job.endedAtMs ??= turn.nowMs;
   job.dueAtMs = undefined;
+  job.postponedAtMs = undefined;
+  job.reopenedAtMs = undefined;
   job.hasBegun = undefined;
   if (job.run?.status === 'pending')
     job.run = { ...job.run, status: 'abandoned', dueAtMs: undefined, endedAtMs: turn.nowMs };
@@ -99,6 +101,7 @@ function runAgain(turn: Turn, job: Job): void {
   job.run = undefined;
   job.onFailure = undefined;
   job.endedAtMs = undefined;
+  job.reopenedAtMs = Math.floor(turn.nowMs);
   release(turn, job);
 }
 
@@ -146,6 +149,7 @@ function postpone(turn: Turn, job: Job, input: OutcomeInput, { untilMs, why, che
   job.run &&= { ...job.run, error: why, dueAtMs: untilMs };
   if (checkpoint !== undefined) job.checkpoint = { value: checkpoint };
   job.phase = 'postponed';
+  job.postponedAtMs = Math.floor(turn.nowMs);
   job.dueAtMs = untilMs;
 }
 

@@ -46,11 +46,20 @@ export interface JobOptions<
   Result = unknown,
   Annotated = unknown,
 > extends Omit<RunSettings<Topic, Options, Input>, 'keepMs'> {
-  /** Limits each attempt. The configuration can override it. Default: an hour. */
+  /**
+   * Limits each attempt. The configuration can override it. Default: an hour.
+   *
+   * A job that ignores its `signal` keeps its slot for at most as long again. Its retry may then begin although the old call has not
+   * ended.
+   */
   readonly timeoutMs?: number;
   /**
    * What a start does while its key's job is waiting, delayed or running. `update`, the default, replaces the data of a job that has
    * not begun, and otherwise runs next. `reschedule` also takes the new due time. `ignore` drops the start.
+   *
+   * A job that has not begun also takes the new `priority` and `attempts`, and with `update` keeps its place in the queue. One that
+   * was due during a restart counts as begun. Unless it is dropped, a start also ends the wait after a `RetryLaterError` that uses no
+   * attempt.
    */
   readonly ifOpen?: 'update' | 'reschedule' | 'ignore' | undefined;
   /**
@@ -61,6 +70,9 @@ export interface JobOptions<
   /**
    * How long an ended job is kept, or that time for each outcome. It may be `Infinity`. A cancelled job counts as `done`. If you lower
    * it, that also covers the jobs that have already ended. Default: a week, but a failed job stays until you remove it.
+   *
+   * If you raise it, ended jobs keep their old time, unless they have failed and now have no limit. A job that had failed before its
+   * cancel is kept for `failed`, or else for a week.
    */
   readonly keepMs?: number | { readonly done?: number | undefined; readonly failed?: number | undefined };
   /**

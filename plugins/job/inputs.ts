@@ -72,7 +72,7 @@ export function startOf(
   { pipeline, nowMs, ifOpen }: Reading,
   { caller = null, output }: { readonly caller?: string | null; readonly output?: SchemaOutput | undefined } = {},
 ): StartInput {
-  const { data: _, ...event } = withoutText(delivery.event);
+  const { data: _, filledtime: __, ...event } = withoutText(delivery.event);
   const { partition, offset } = delivery;
   const json = dataTextOf(delivery.event);
   const data =

@@ -25,12 +25,12 @@ const INVARIANTS: Readonly<Record<string, (job: Job, record: JobRecord) => boole
     (phase !== 'done' && phase !== 'cancelled') || callers === undefined,
   'a next start waits only for an open job': ({ phase }, { next }) => !isEnd(phase) || next === undefined,
 };
-const CHECKS = Object.entries(INVARIANTS);
+const CHECKS = Object.entries(INVARIANTS).map(([rule, holds]) => ({ rule, holds }));
 
 /** @throws BrokenInvariant, unless the rule was broken before the turn, as a repair with `setState` can do */
 export function checkInvariants(before: JobRecord | undefined, after: JobRecord): void {
   if (after.job === undefined) return;
-  for (const [rule, holds] of CHECKS) {
+  for (const { rule, holds } of CHECKS) {
     if (holds(after.job, after)) continue;
     const wasBroken = before?.job !== undefined && !holds(before.job, before);
     if (!wasBroken) throw brokenInvariant(rule);

@@ -11,7 +11,7 @@ import { apply } from './apply.ts';
 import { commandOf, startOf } from './inputs.ts';
 import { loadViewed } from './load.ts';
 import { takes } from './phases.ts';
-import { type JobRecord, labelsOf, TASKS, taskNameOf } from './record.ts';
+import { type JobRecord, labelsOf, TASKS, taskNameOf, WAITS_FOR_ON_FAILURE } from './record.ts';
 import { latestRun, startsOf } from './repeats.ts';
 import { outcomeOf, outcomeOfJob } from './replies.ts';
 import { isStoredRecord, recordOf } from './stored.ts';
@@ -34,13 +34,16 @@ export function readerOf(rules: Rules): RunReader {
     startsOf: (key) => startsOf(loadViewed(key).record ?? {}),
     startPlaceOf: (key) => loadViewed(key).record?.job?.start,
     retriedBy: (key) => loadViewed(key).record?.retriedBy,
+    postponedAtMsOf: (key) => loadViewed(key).record?.job?.postponedAtMs,
+    reopenedAtMsOf: (key) => loadViewed(key).record?.job?.reopenedAtMs,
     idleStageOf(key) {
       const stage = key.stageOf(TASKS.run);
       const hasFailed = stage === 'begun' && key.task(TASKS.run)?.lastFailure !== undefined;
       return stage === 'running' || hasFailed ? undefined : stage;
     },
+    outlivesCancel: { name: 'waitsFor', value: WAITS_FOR_ON_FAILURE },
     listed(key) {
-      const { record } = loadViewed(key);
+      const { record } = key.unhandled.length === 0 ? loadViewed(key) : preview(rules, key, key.unhandled);
       if (record === undefined) return undefined;
       const can = (command: 'retry' | 'cancel') => record.job !== undefined && takes(record.job.phase, command);
       return {

@@ -19,6 +19,9 @@ const LABEL_MAX = 200;
 /** The names of a job's two tasks. Stored tasks have them, and readers of its stream see them. */
 export const TASKS = { run: 'run', onFailure: 'onFailure#step0' } as const;
 
+/** A value of the label `waitsFor`. */
+export const WAITS_FOR_ON_FAILURE = 'step "onFailure"';
+
 export interface JobRecord {
   /** The name of its definition. */
   readonly queue: string;
@@ -66,6 +69,10 @@ export interface Job extends Next {
   /** Why it has failed, is cancelled or is held. */
   error?: string | undefined;
   retries?: number | undefined;
+  /** When it last asked to wait. Data formats before 19 lack it. */
+  postponedAtMs?: number | undefined;
+  /** When a retry last opened it again after its failure. Data formats before 19 lack it. */
+  reopenedAtMs?: number | undefined;
   /** It is retried once `onFailure` has ended. */
   wantsRetry?: true | undefined;
   /** For a child: the one of its `callers` that is its parent's latest request. */
@@ -132,7 +139,7 @@ function waitsFor({ phase, dueAtMs, onFailure }: Job): string | undefined {
   if (isEnd(phase)) return undefined;
   if (phase === 'held') return 'a retry';
   if (dueAtMs !== undefined) return 'its delay';
-  return onFailure === undefined ? 'step "run"' : 'step "onFailure"';
+  return onFailure === undefined ? 'step "run"' : WAITS_FOR_ON_FAILURE;
 }
 
 function problemOf({ phase, error = 'failed', onFailure }: Job): string | undefined {

@@ -29,7 +29,8 @@ const SHORT_FIELDS = new Set([
   'task',
   'result',
 ]);
-const ATTRIBUTES = new Set(['specversion', 'id', 'source', 'type', 'partitionkey', 'time']);
+/** `filledtime` is not stored, because only windows and joins go by it. */
+const ATTRIBUTES = new Set(['specversion', 'id', 'source', 'type', 'partitionkey', 'time', 'filledtime']);
 
 export interface StoredRecord extends Omit<JobRecord, 'job'> {
   readonly job?: ShortJob | Job | undefined;

@@ -14,6 +14,7 @@ import {
   keyAt,
   list,
   number,
+  type Operator,
   optional,
   partitionCheck,
   partOf,
@@ -30,6 +31,7 @@ import {
   inspectSeen,
   uncount,
 } from './shared/duplicates.ts';
+import { inTimeOrder } from './shared/time-order.ts';
 
 const shape = {
   /** Parts of the event that identify a duplicate. An empty list means `source` and `id`. */
@@ -50,7 +52,8 @@ export default defineOperator({
   name: 'dedupe',
   options: fields(shape),
   changeEffects,
-  create(options, { log }) {
+  create(options, context) {
+    const { log } = context;
     const { by } = options;
     const definition = new StateDefinition({ options, effects: changeEffects, log });
     const duplicates = new Duplicates({ ...options, keysMax: options.keysMax ?? Infinity }, log);
@@ -58,7 +61,7 @@ export default defineOperator({
     const checkPartition = partitionCheck(log, parts.join(' and '), 'duplicates pass');
     const warnAbsent = warnOnce(log);
     const keyIndex = parts.indexOf('partitionkey');
-    return {
+    const operator: Operator = {
       keyOfEntry: (name) => (keyIndex < 0 ? null : (identityOfEntry(name)?.[keyIndex] ?? null)),
       // Entries sort by their first part. A key in another one has to be searched for.
       ...(keyIndex <= 0 && { inspect: inspectSeen }),
@@ -77,5 +80,6 @@ export default defineOperator({
         return duplicates.add(identity, eventTimeMs(event, scope.nowMs), scope) ? [{ event, topic: null }] : [];
       },
     };
+    return inTimeOrder(operator, { keyOf: ({ partitionkey = '' }) => partitionkey }, context);
   },
 });

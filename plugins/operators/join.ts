@@ -11,11 +11,11 @@
  *     }
  *
  * A pair's data is `{ left, right }`, with the data of each event, or null for a missing side. Its time is that of the later event. Both
- * streams must be in the same topic, keyed by the join key: use [`merge`](reference/joins-and-windows.md#join-two-topics) to bring them there. An event that belongs to neither
+ * streams must be in the same topic, keyed by the join key: use [`merge`](joins.md#joins-in-the-rc-file) to bring them there. An event that belongs to neither
  * stream passes through unchanged.
  *
  * As in SQL, an event whose `by` part is absent, `null` or empty matches nothing. It is emitted on its own if `unmatched` includes its
- * side, and [discarded](reference/operators.md#discarded-events) otherwise. Events that are too early, or too late to find a match, are discarded
+ * side, and [discarded](windows.md#late-values) otherwise. Events that are too early, or too late to find a match, are discarded
  * too.
  */
 
@@ -39,7 +39,9 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
+import { hasFilledTime } from '../../core/events/envelope/envelope.ts';
 import { JoinSides } from '../../core/events/notices/join-sides.ts';
+import { AHEAD_FIELD, aheadRulesOf, DISCARDED_FIELD, setAside } from '../../core/hooks/keyed-operators.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 import { keyOfJoinEntry, type Side, SingleValues, type Waiting } from './shared/join-values.ts';
 import { idOfPair, JOIN_EFFECTS, Joining, sidesAlone } from './shared/joining.ts';
@@ -61,12 +63,12 @@ const shape = {
   unmatched: oneOf(['none', 'left', 'right', 'both'], 'none'),
   /** Maximum number of events per key and side that wait close together in time. Any further event fails. */
   perKeyMax: number({ min: 1, max: 100_000, whole: true, otherwise: 1000 }),
-  /** After this long without events, event time follows the system clock. */
+  /** After this long without events, event time follows the system clock. By default, after five seconds if their senders give them no time. */
   idleMs: optional(number({ ...ms, min: 1 })),
-  /** How far an event may be ahead of the system clock. */
-  aheadMs: number({ ...ms, max: 1e15, otherwise: DEFAULT_AHEAD_MS }),
-  /** Topic for discarded events. By default, they are only counted. */
-  discarded: optional(text()),
+  /** How far an event may be ahead of the system clock. By default a minute, and it then moves event time only to when it was stored. */
+  aheadMs: AHEAD_FIELD,
+  /** Topic for events that it cannot take, or `null` to drop them. By default, they become dead letters. */
+  discarded: DISCARDED_FIELD,
   /** Whether events wait for partners that are on their way through your app's pipelines. */
   hold: flag(true),
   /** Type of the pairs. */
@@ -94,13 +96,17 @@ export default defineOperator({
   name: 'join',
   options: fields(shape),
   changeEffects,
-  create(options, { log, followNotices }) {
+  create(options, { log, clock, followNotices }) {
     const { left, right, by, discarded, type } = options;
-    const definition = new StateDefinition({ options, effects: changeEffects, log });
+    const definition = new StateDefinition({
+      options: { ...options, aheadMs: options.aheadMs ?? DEFAULT_AHEAD_MS },
+      effects: changeEffects,
+      log,
+    });
     const holds = options.hold ? 'watermark' : 'nothing';
     const goesAlone = sidesAlone(options);
     const values = new SingleValues<WaitingEvent>({ goesAlone, repeatsPlaces: true });
-    const joining = new Joining({ ...options, holds }, values, log);
+    const joining = new Joining({ ...options, ...aheadRulesOf(options.aheadMs, clock), holds }, values, log);
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
     const sides = followNotices && new JoinSides(options, followNotices);
@@ -122,16 +128,19 @@ export default defineOperator({
         if (side === null) return [output(event)];
         const key = keyAt(event, by);
         if (key === null)
-          return [goesAlone(side) ? paired(side, event, null) : discardWithoutKey(event, by, discarded)];
+          return [
+            goesAlone(side) ? paired(side, event, null) : setAside(discardWithoutKey(event, by, null), discarded),
+          ];
         definition.record(scope.state);
         const joined = joining.add(
-          { side, key, timeMs, source: event.source, id: event.id, payload: { event } },
+          { side, key, timeMs, isFilled: hasFilledTime(event), source: event.source, id: event.id, payload: { event } },
           scope,
         );
-        if (joined === null) return [discardTooEarly(event, discarded)];
+        if (joined === null) return [setAside(discardTooEarly(event, null), discarded)];
         checkPartition(key, scope.partition);
         const expired = joined.alone.map(alone);
-        if (joined.partners === null) return [...expired, discardLate(event, joined.watermarkMs, discarded)];
+        if (joined.partners === null)
+          return [...expired, setAside(discardLate(event, joined.watermarkMs, null), discarded)];
         return [...expired, ...joined.partners.map((other) => paired(side, event, other.payload.event))];
       },
       tick(scope) {
@@ -166,6 +175,7 @@ function pair(left: CloudEvent | null, right: CloudEvent | null, type: string): 
     id: idOfPair(left, right),
     data: { left: left?.data ?? null, right: right?.data ?? null },
     ...(time === undefined ? {} : { time }),
+    ...(time !== undefined && both.every(hasFilledTime) && { filledtime: time }),
     ...(key === undefined ? {} : { partitionkey: key }),
   };
 }

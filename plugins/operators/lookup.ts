@@ -4,11 +4,16 @@
  *     { "use": "lookup", "options": { "table": { "part": "type", "is": "customer" }, "as": "customer" } }
  *
  * A row is the event's data. Null data deletes the row, and binary data appears as `{ "data_base64": … }`. Table events are not passed on.
- * Rows and events must be in the same topic, keyed by the join key: use [`merge`](reference/joins-and-windows.md#join-two-topics) to bring them there.
+ * Rows and events must be in the same topic, keyed by the join key: use [`merge`](joins.md#joins-in-the-rc-file) to bring them there.
  * An event whose `by` part is absent, `null` or empty matches no row. A
- * row without that part is [discarded](reference/operators.md#discarded-events).
+ * row without that part is [discarded](windows.md#late-values).
  *
- * An event gets the row that arrived last, whatever their times. With `historyMs`, it gets [the row that was valid at its time](reference/operators.md#rows-that-change).
+ * An event gets the row that arrived last, whatever their times. With `historyMs`, it gets [the row that was valid at its time](joins.md#look-up-a-row).
+ *
+ * For example, a price is 4 from 08:00 and 5 from 12:00, and a sale of 11:00 arrives after both. By default the sale
+ * gets 5, and the log warns once. With `historyMs`, it gets 4. That time is measured by the events, and not by the
+ * rows. An event older than its key's first row gets none, and one whose row may no longer be kept is late. `status`
+ * counts events without a row as `withoutRow`.
  */
 
 import {
@@ -20,14 +25,25 @@ import {
   fields,
   keyAt,
   number,
+  type Operator,
   oneOf,
   optional,
   partitionCheck,
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
+import { DISCARDED_FIELD, setAside } from '../../core/hooks/keyed-operators.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
-import { inspectRows, keyOfRowEntry, LatestRows, MissedRows, ROW_EFFECTS, RowHistory } from './shared/rows.ts';
+import {
+  beforeHistory,
+  inspectRows,
+  keyOfRowEntry,
+  LatestRows,
+  MissedRows,
+  ROW_EFFECTS,
+  RowHistory,
+} from './shared/rows.ts';
+import { inTimeOrder } from './shared/time-order.ts';
 
 const shape = {
   /** Selects the events that are rows. */
@@ -40,8 +56,8 @@ const shape = {
   missing: oneOf(['pass', 'drop'], 'pass'),
   /** Gives each event the row that was valid at its time, and keeps a row for this long after it is replaced, in event time. */
   historyMs: optional(number({ min: 1, max: 1e12, whole: true })),
-  /** Topic for discarded events. By default, they are only counted. */
-  discarded: optional(text()),
+  /** Topic for events that it cannot take, or `null` to drop them. By default, they become dead letters. */
+  discarded: DISCARDED_FIELD,
 };
 
 const KEEPS_ROWS = 'Stored rows stay under their keys, and earlier events do not become rows';
@@ -59,13 +75,14 @@ export default defineOperator({
   name: 'lookup',
   options: fields(shape),
   changeEffects,
-  create(options, { log, onMissingRow }) {
+  create(options, context) {
+    const { log, onMissingRow } = context;
     const { table, by, as, missing, historyMs, discarded } = options;
     const definition = new StateDefinition({ options, effects: changeEffects, log });
     const rows = historyMs === null ? new LatestRows(log) : new RowHistory(historyMs, log);
     const missed = new MissedRows(log);
     const checkPartition = partitionCheck(log, by, 'events miss their rows');
-    return {
+    const operator: Operator = {
       keyOfEntry: keyOfRowEntry,
       inspect: inspectRows,
       apply(event, scope) {
@@ -74,13 +91,15 @@ export default defineOperator({
         definition.record(scope.state);
         const at = key === null ? null : { key, timeMs: eventTimeMs(event, scope.nowMs), id: event.id };
         if (table(event)) {
-          if (at === null) return [discardWithoutKey(event, by, discarded)];
+          if (at === null) return [setAside(discardWithoutKey(event, by, null), discarded)];
           const data = dataOf(event);
           rows.set(at, data, scope);
           if (data !== null) missed.onRow(at);
           return [];
         }
         const row = at === null ? null : rows.validAt(at, scope);
+        if (at !== null && row === undefined)
+          return [setAside({ event, topic: null, discard: beforeHistory(at) }, discarded)];
         if (row === null) {
           onMissingRow?.();
           if (at !== null && event.time !== undefined) missed.onMiss(at);
@@ -91,6 +110,8 @@ export default defineOperator({
         return [{ event: { ...event, ...bytesGone, data }, topic: null }];
       },
     };
+    // Without a history, an event gets the row that has arrived last, whatever their times.
+    return historyMs === null ? operator : inTimeOrder(operator, { keyOf: (event) => keyAt(event, by) ?? '' }, context);
   },
 });
 

@@ -3,7 +3,7 @@
  *
  *     { "use": "log", "options": { "partitions": 8, "retentionMs": 604800000, "compression": "gzip" } }
  *
- * Defaults apply to new topics. If you omit a topic option, an existing topic keeps its value. [The reference](reference/pipelines.md#topics-on-disk) explains partitions
+ * Defaults apply to new topics. If you omit a topic option, an existing topic keeps its value. [The reference](events.md#topics) explains partitions
  * and retention.
  */
 
@@ -43,7 +43,7 @@ const options = fields({
   keepHandledMs: setting(optional(number(count))),
   /** `delete` old events (default), `compact` to the last event of each key, or `both`. */
   cleanup: setting(oneOf(['delete', 'compact', 'both'])),
-  /** Compression of the segment files, by default `none`. */
+  /** Compression of the segment files, by default `none`, and `gzip` for dead letters. */
   compression: setting(oneOf(['none', 'gzip', 'snappy'])),
   /** Start a new segment file at this size (default 64 MiB). Retention deletes whole files. */
   segmentBytes: setting(number({ ...count, min: 4096 })),
@@ -114,7 +114,9 @@ async function open(
   if (eventLog === undefined)
     throw new Error('the log propagator needs the runtime with its ensemble: use memory here');
   const retention = purpose === 'letters' ? retentionOfLetters(settings) : {};
-  const wanted = { ...settings, ...boundOnIds(settings), ...KEPT[purpose], ...retention };
+  // The letters of an import that is late differ in little but their events.
+  const packing = purpose === 'letters' && { compression: settings.compression ?? 'gzip' };
+  const wanted = { ...settings, ...boundOnIds(settings), ...KEPT[purpose], ...retention, ...packing };
   const opened = await eventLog.topic(topic, wanted, { from, prefetchBytes }).catch((error: unknown) => {
     if (purpose !== 'letters' || !(error instanceof RangeError)) throw error;
     // A dead-letter topic inherits the options of its pipeline's topic, but does not grow with it.

@@ -10,7 +10,12 @@ export interface RunGroup {
   readonly keys: readonly string[];
 }
 
-/** What `check` has found. */
+/**
+ * What `check` has found.
+ *
+ * Each list has one group for each reason, with its first twenty keys. Starts and events that wait to be handled don't count. A run
+ * that is already held is a misfit only if the code does not fit it.
+ */
 export interface CheckReport {
   /** How many open runs it has replayed, including the misfits. */
   readonly checked: number;

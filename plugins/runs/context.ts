@@ -15,13 +15,7 @@ export type Stored<Value> = Value extends { toJSON(): infer Json }
 
 /** `Stored` leaves a list of these alone. TypeScript maps an array's items at once, which would never end for a recursive type. */
 type PlainJson =
-  | string
-  | number
-  | boolean
-  | null
-  | undefined
-  | readonly PlainJson[]
-  | { readonly [name: string]: PlainJson };
+  string | number | boolean | null | undefined | readonly PlainJson[] | { readonly [name: string]: PlainJson };
 
 /** What a step, an undo or `onFailure` gets for one attempt. Its `get` reads live configuration. */
 export interface StepCall extends Pick<ZnodeReader, 'get'> {
@@ -47,7 +41,7 @@ export interface StepRetry {
   readonly attempts?: number | undefined;
   /** The delay before the second attempt. It doubles with each further attempt. Default 1,000. */
   readonly delayMs?: number | undefined;
-  /** The longest delay. Default 60,000. */
+  /** The longest delay. Default 60,000, or `delayMs` if that is longer. */
   readonly maxDelayMs?: number | undefined;
   /** The largest part of a delay that is left out at random, from 0 to 1. Default 0.25. */
   readonly jitter?: number | undefined;

@@ -58,6 +58,8 @@ export interface RunSettings<Topic extends TopicRef, Options, Input>
   /**
    * How many runs execute steps at once on each thread. To change it at run time, pass a znode with a default. The configuration can
    * override it. Default 100, and 10 for jobs.
+   *
+   * If the znode's value is no whole number from 1 to 10,000, the last good one stays, and the log and `status` report it.
    */
   readonly concurrency?: number | ZnodeDefinition<unknown, number>;
   /** Validates the handler's `options`. Without a schema, the workflow accepts no options. */

@@ -101,7 +101,7 @@ async function freshRun({ runtime, pipeline }: Queue, key: string): Promise<unkn
 async function* listRuns({ runtime, pipeline }: Queue, which: ListOptions): AsyncIterable<KeyAndRun> {
   const { prefix = '', status, phase, reverse } = which;
   let after: string | null | undefined = which.after || undefined;
-  for (let taken = 0; after !== null; ) {
+  for (let taken = 0; after !== null;) {
     const limit = Math.min(Math.max(PAGE.first, taken), PAGE.max);
     const { entries, next } = await runtime.peekRuns({ pipeline, prefix, after, status, phase, reverse, limit });
     yield* entries;

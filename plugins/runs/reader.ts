@@ -3,9 +3,17 @@
  * yet, so a response reflects them although nothing is handled or written. A `RunReader` knows how a job or a workflow is stored.
  */
 
-import type { DecidedSelection, OpenWait, RunKind } from '../../core/events/entries/run-kind.ts';
+import type { DecidedSelection, OpenWait, PlainCancel, RunKind } from '../../core/events/entries/run-kind.ts';
 import type { Listing, RunActions } from '../../core/events/entries/run-listing.ts';
-import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
+import type {
+  CloudEvent,
+  CurrentKey,
+  Delivery,
+  LabelSettings,
+  Reading,
+  StateView,
+  ViewedKey,
+} from '../../core/hooks/index.ts';
 import {
   COMMANDS,
   type Conditions,
@@ -30,6 +38,7 @@ import {
   hasPosition,
   isInTime,
   needsPosition,
+  plainCancelOf,
   type Selection,
   withPhaseAt,
 } from './selected.ts';
@@ -62,12 +71,18 @@ export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
   /** Where the start of the key's committed run was. */
   startPlaceOf(key: CurrentKey): StartPlace | undefined;
   retriedBy(key: CurrentKey): RetriedBy;
+  /** When the committed run last asked to wait. */
+  postponedAtMsOf?(key: CurrentKey): number | undefined;
+  /** When a retry has opened the committed run again. */
+  reopenedAtMsOf?(key: ViewedKey): number | undefined;
   idleStageOf?(key: CurrentKey): Conditions['idleStage'];
+  /** Set if a cancel ends each waiting or delayed run at once, except those with this label. */
+  readonly outlivesCancel?: PlainCancel['except'];
   /** The version that the hold of the key's run advises for a retry. */
   retryVersionOf?(key: CurrentKey): number | undefined;
   /** What `check` needs to replay the key's run. */
   snapshotOf?(key: CurrentKey): unknown;
-  /** From what is committed. Undefined if the key's state is not a run. */
+  /** Undefined if the key's committed state is not a run. */
   listed(key: CurrentKey): { readonly labels: LabelSettings; readonly actions: RunActions } | undefined;
 }
 
@@ -121,6 +136,8 @@ export function readsOf(reader: RunReader) {
     }),
     listing: (key) => listingOf(reader, key),
     select: (key, decision: DecidedSelection & Selection) => selectedBy(decision, reader, key),
+    plainCancelOf: (decision: DecidedSelection & Selection) => plainCancelOf(decision, reader.outlivesCancel),
+    isReopenedAfter: (key, { atMs }, nowMs) => isSince(atMs, reader.reopenedAtMsOf?.(key), nowMs),
     isSparedButOlder: (key, command) => isSparedButOlder(command, reader, key),
   } satisfies Partial<RunKind>;
 }
@@ -193,7 +210,10 @@ function selectedBy(
   const { id, command, filter, atMs, hasMoved } = decision;
   const { labels } = key;
   const events = eventsOf(key);
-  const run = events.length > 0 || needsPosition(filter) ? reader.current(key, events) : undefined;
+  const dismisses = command === 'cancel' && labels.status === 'failed';
+  const run = events.length > 0 || dismisses || needsPosition(filter) ? reader.current(key, events) : undefined;
+  // Nobody has seen a failure that came after the decision.
+  if (dismisses && (run?.endedAtMs ?? 0) > atMs) return undefined;
   const status = run?.status ?? labels.status;
   if (!hasLabels(decision, status, labels.problem !== undefined)) return undefined;
   const startedMs = run?.startedAtMs ?? (Date.parse(labels.started ?? '') || -1);
@@ -202,11 +222,25 @@ function selectedBy(
     const position = positionOf(run && withPhaseAt(atMs, run), reader.retryVersionOf?.(key));
     if (position === undefined || !hasPosition(filter, key.key, position)) return undefined;
   }
+  if (filter.phase === 'delayed' && isDelayedSince(atMs, reader, key)) return undefined;
   const conditions = conditionsOf(filter, status);
   if (command === 'retry')
     return reader.retriedBy(key)?.includes(id) ? undefined : Object.assign(conditions, { decision: id });
-  const idleStage = events.length === 0 ? reader.idleStageOf?.(key) : undefined;
+  // An older decision may have queued a cancel that spares this job.
+  const isSpared = (): boolean =>
+    events.every(({ event }) => event.type === COMMANDS.cancel) && reader.current(key, [])?.id === run?.id;
+  const idleStage = events.length === 0 || isSpared() ? reader.idleStageOf?.(key) : undefined;
   return Object.assign(conditions, { idleStage });
+}
+
+/** Whether the run's wait began after this time. */
+function isDelayedSince(atMs: number, reader: RunReader, key: CurrentKey): boolean {
+  return [key.lastFailedMs?.(), reader.postponedAtMsOf?.(key)].some((ms) => isSince(atMs, ms, key.nowMs));
+}
+
+/** A time that is still to come dates from before the clock was set back. */
+function isSince(atMs: number, ms: number | undefined, nowMs: number): boolean {
+  return ms !== undefined && ms > atMs && ms <= nowMs;
 }
 
 /** The offset or the clock can be wrong, and sparing the run loses nothing. */
@@ -225,7 +259,7 @@ function hasBackoff(key: CurrentKey, run: WorkflowRun | undefined): boolean {
 function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {
   const listed = reader.listed(key);
   if (listed === undefined) return undefined;
-  const run = reader.current(key, []);
+  const run = reader.current(key, eventsOf(key));
   return {
     row: rowOf(key.key, run, listed.labels, {
       ...listed.actions,

@@ -154,6 +154,12 @@ export class RunsHandle<Data = unknown, Result = unknown> {
 
   /**
    * Waits for the run that the key's latest earlier start has led to, also through restarts. With `id`, it waits for the run of that start.
+   *
+   * A later start does not change which run that is: a replaced run keeps its outcome for five minutes, up to 100 for each key. A
+   * start that was refused, or that `ifOpen: 'ignore'` has dropped, rejects with `failed`. An erase rejects with `cancelled`. A run
+   * that has ended gives its result even with a `timeoutMs` of 0.
+   *
+   * An `id` that the key does not know rejects with a `RangeError`, and one whose outcome is gone with `cancelled`.
    * @throws RequestError with `failed` and the run's error as its `cause`, `cancelled` or `timeout`; RangeError if the key has no run
    */
   async result(key: string, options: ResultOptions = {}): Promise<Result> {
@@ -191,7 +197,11 @@ export class RunsHandle<Data = unknown, Result = unknown> {
     return this.#backend.get$(key) as Observable<WorkflowRun<Result> | undefined>;
   }
 
-  /** Emits from now on, for all keys: when an attempt fails, and when a run is held or ends. It misses what happens while it reconnects. */
+  /**
+   * Emits from now on, for all keys: when an attempt fails, and when a run is held or ends. It misses what happens while it reconnects.
+   *
+   * The last failed attempt comes once, as the run's end, which is after its `onFailure`.
+   */
   get changes$(): Observable<RunChange> {
     return this.#backend.changes$();
   }
@@ -230,7 +240,11 @@ export class RunsHandle<Data = unknown, Result = unknown> {
 
   /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */
   cancel(key: string, options?: CancelOptions): Promise<void>;
-  /** Cancels the matching runs whose starts were stored before the call: by default, the unfinished ones. @returns how many */
+  /**
+   * Cancels the matching runs whose starts were stored before the call: by default, the unfinished ones. For jobs, it resolves once that
+   * decision is stored. `get`, `list` and `counts` agree from then on, and `changes$` follows.
+   * @returns how many
+   */
   cancel(which: RunSelection & CancelOptions, options?: CancelOptions): Promise<number>;
   async cancel(which: string | (RunSelection & CancelOptions), options: CancelOptions = {}): Promise<unknown> {
     check('cancel', withoutUndo(options), ['keepRunning', 'undo']);
@@ -254,6 +268,8 @@ export class RunsHandle<Data = unknown, Result = unknown> {
   /**
    * Continues held runs and failed jobs, as `retryRun` does. With a key, or a job's `{ phase: 'delayed' }`, it also ends the backoff
    * after a failed attempt.
+   *
+   * It never ends a `delayMs`, a sleep, or a wait that uses no attempt.
    * @returns how many
    * @throws RangeError if you name a key that has nothing to retry
    */
@@ -284,7 +300,12 @@ export class RunsHandle<Data = unknown, Result = unknown> {
     yield* this.#backend.list(which) as AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
   }
 
-  /** Counts work, and the runs that are held or have ended. It reads no runs, so it costs the same for any backlog. */
+  /**
+   * Counts work, and the runs that are held or have ended. It reads no runs, so it costs the same for any backlog.
+   *
+   * `waiting` also includes cancels and other calls that no worker has handled yet, and jobs whose `delayMs` is over. For a job, that
+   * also holds with `by`.
+   */
   counts(): Promise<RunCounts>;
   /** Counts the runs in each phase. */
   counts(options: { readonly by: 'phase' }): Promise<Readonly<Record<RunPhase, number>>>;
@@ -310,7 +331,11 @@ export class RunsHandle<Data = unknown, Result = unknown> {
     return await this.#backend.isPaused();
   }
 
-  /** Emits what the run's steps `write`, from its start, and last its status. Then it completes. */
+  /**
+   * Emits what the run's steps `write`, from its start, and last its status. Then it completes.
+   *
+   * The chunk `end` says that one step has ended, and `ended` that the run has.
+   */
   stream<Chunk = unknown>(key: string): Observable<StreamChunk<Chunk> | End>;
   /** With `holds`, it also says when the run is held, and when it continues. */
   stream<Chunk = unknown>(key: string, options: RunStreamOptions): Observable<StreamChunk<Chunk> | StreamHold | End>;
@@ -326,6 +351,10 @@ export class RunsHandle<Data = unknown, Result = unknown> {
   /**
    * Deletes ended runs now, as if their `keepMs` were over, so their keys forget their ids too. It spares open runs, later ones, and
    * those that an open parent still needs. If it rejects, some runs may be left: call it again.
+   *
+   * It first waits until the queue has handled earlier starts, retries and cancels, and gives callers of `result` and `stream` up to
+   * five seconds for their response. It leaves a parent's children. A run's start stays in its topic, and so do its dead letters: to
+   * remove a person's data, erase the key.
    * @returns how many it has deleted
    */
   async remove(which: string | RunSelection): Promise<number> {

@@ -1,6 +1,6 @@
 /** Says whether a cancel or a retry of a selection covers a run, and what the run checks again when it gets that command. */
 
-import { ENDED_STATUSES } from '../../core/events/entries/run-kind.ts';
+import { ENDED_STATUSES, type PlainCancel } from '../../core/events/entries/run-kind.ts';
 import type { RunPosition } from '../../core/events/entries/run-listing.ts';
 import type { Conditions } from './commands.ts';
 import { causeOf, UNDO_OF } from './position.ts';
@@ -94,6 +94,15 @@ export function isInTime({ sinceMs, untilMs }: RunFilter, startedMs: number): bo
 /** Whether the filter asks for more than a run's labels tell. */
 export function needsPosition({ phase, step, error, retryVersion }: RunFilter): boolean {
   return (phase ?? step ?? error ?? retryVersion) != null;
+}
+
+/** Undefined if the selection asks for more than the phase index knows. `keepRunning` only concerns runs that are running. */
+export function plainCancelOf({ where, filter }: Selection, except?: PlainCancel['except']): PlainCancel | undefined {
+  const phase = filter.phase ?? undefined;
+  const isNarrowed = needsPosition({ ...filter, phase: undefined }) || (filter.sinceMs ?? filter.untilMs) != null;
+  const hasOpen = where.some(({ status, problem }) => status === 'running' && !problem);
+  if (except === undefined || isNarrowed || !hasOpen) return undefined;
+  return phase === undefined || phase === 'waiting' || phase === 'delayed' ? { phase, except } : undefined;
 }
 
 export function hasPosition(

@@ -4,6 +4,7 @@ import { messageOf, type TopicRef } from 'threadkeeper/plugin';
 import { topicName } from '../../core/hooks/topic-definition.ts';
 import { KINDS, type Kind, type Method } from './kinds.ts';
 import type { StepPlan } from './step.ts';
+import type { Origin } from './steps/origin.ts';
 import { aggregating, reducing } from './steps/rules.ts';
 import { isSliding } from './steps/sliding.ts';
 import type { From } from './types.ts';
@@ -40,7 +41,7 @@ class Builder {
 
   add(call: Omit<Call, 'plan' | 'inputs'> & { readonly inputs: readonly unknown[] }, plan: () => StepPlan): Chain {
     try {
-      if (!this.isOpen) throw new TypeError('its definition is complete: add steps only inside definePipeline');
+      if (!this.isOpen) throw new TypeError('its stream is complete: add steps only inside definePipeline');
       this.calls.push({ ...call, inputs: call.inputs.map((input) => this.#positionOf(input)), plan: plan() });
     } catch (cause) {
       throw new TypeError(`${call.kind}: ${messageOf(cause)}`, { cause });
@@ -51,16 +52,17 @@ class Builder {
   }
 
   /** The step that has made a stream's values, without the steps that only change, drop or look at them. */
-  originOf(stream: Chain): Call | undefined {
-    let call = this.calls[this.#positionOf(stream)];
-    while (call !== undefined && ['map', 'filter', 'tap'].includes(call.kind)) call = this.calls[call.inputs[0] ?? -1];
-    return call;
+  originOf(stream: Chain): Origin | undefined {
+    let [call, isFiltered] = [this.calls[this.#positionOf(stream)], false];
+    for (; call !== undefined && ['map', 'filter', 'tap'].includes(call.kind); call = this.calls[call.inputs[0] ?? -1])
+      isFiltered ||= call.plan.deletes === true;
+    return call && { kind: call.kind, args: call.args, isFiltered };
   }
 
   #positionOf(stream: unknown): number {
     const position = this.#positions.get(stream);
     if (position !== undefined) return position;
-    throw new TypeError('expected a stream of this definition. To use a topic, pass from(topic)');
+    throw new TypeError('expected a stream from the same definePipeline. To use a topic, pass from(topic)');
   }
 }
 
@@ -77,8 +79,10 @@ class Chain implements Record<Method, unknown> {
     this.#builder = builder;
   }
 
-  filter(accepts: unknown): Chain {
-    return this.#next('filter', [accepts], () => KINDS.filter.plan(accepts));
+  filter(accepts: unknown, options?: unknown): Chain {
+    return this.#next('filter', [accepts], () => KINDS.filter.plan(accepts, options, this.#builder.originOf(this)), {
+      options: [options],
+    });
   }
 
   map(change: unknown): Chain {

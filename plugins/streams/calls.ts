@@ -83,7 +83,7 @@ export class CallChains {
 /** From this `from` to the last `mapAsync` behind it. Empty if there is none. */
 function linksFrom(source: Node, steps: readonly RunningStep[]): readonly Link[] {
   const chain: Link[] = [];
-  for (let running = steps[source.at]; running !== undefined; ) {
+  for (let running = steps[source.at]; running !== undefined;) {
     const { name, kind, plan, consumers } = running.node;
     const isFirst = chain.every(({ calling }) => calling === null);
     chain.push({ ...running, calling: kind === 'mapAsync' ? { ...(plan as CallPlan).settings, name, isFirst } : null });

@@ -1,7 +1,7 @@
 /** `definePipeline`: turns a function that chains steps into a plugin, with an outline from which the configuration makes its pipeline. */
 
 import { messageOf, type StepFlow } from 'threadkeeper/plugin';
-import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
+import { mergedTopicOf, STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
 import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { tableNameOf } from '../../core/kit/table-names.ts';
 import { backfillRecipe } from './backfill/recipe.ts';
@@ -12,6 +12,7 @@ import { inputsRecipe } from './inputs.ts';
 import { kindOf } from './kinds.ts';
 import { operatorOf } from './operator.ts';
 import { stepOptionsOf, stepSummariesOf } from './step-options.ts';
+import { undecidedFiltersOf } from './tables.ts';
 import type { DefinedPipeline, From, KeptIn, Other, PipelineDefinition, PipelineOptions, Tables } from './types.ts';
 
 const THREADS_MAX = 64;
@@ -52,6 +53,8 @@ export function definePipeline<Streams extends Built>(
   const flow = flowOf(graph);
   const outputs = [...new Set(flow.outputs?.flatMap(({ topic }) => topic ?? []))];
   const tables = nodes.flatMap(({ plan }) => plan.table ?? []);
+  // Once it has merged, it goes on merging until a reprocess.
+  const asItRuns = (merges: boolean): Graph => (merges && !isMerged ? { ...graph, isMerged: true } : graph);
   const definition: PipelineDefinition & Tables<never> = {
     name,
     kept(table) {
@@ -75,12 +78,12 @@ export function definePipeline<Streams extends Built>(
         hasCalls: nodes.some(({ kind }) => kind === 'mapAsync'),
         stepOptions,
         stepSummaries,
-        backfill: () => backfillRecipe(graph),
+        backfill: (merges) => backfillRecipe(asItRuns(merges)),
         stateless: graph.clock === null,
         flow: () => flow,
-        create: (_, context) => operatorOf(graph, context),
+        create: (_, context) => operatorOf(asItRuns(context.topic === mergedTopicOf(context.pipeline)), context),
       }));
-      if (isMerged) hooks.generator.for(name).tap(() => inputsRecipe(graph));
+      hooks.generator.for(isMerged ? name : mergedTopicOf(name)).tap(() => inputsRecipe(graph));
     },
   };
   // The compiler has derived these types from the steps.
@@ -95,7 +98,7 @@ function checkedGraph(name: string, build: (from: From) => unknown): Graph {
   }
 }
 
-function flowOf({ nodes, sources, clock, discarded, isMerged }: Graph): StepFlow {
+function flowOf({ nodes, sources, clock, discarded = null, isMerged }: Graph): StepFlow {
   const ends = nodes.filter(({ kind }) => kind === 'to');
   const written = ends.map((node) => {
     return { topic: node.plan.topic ?? null, option: node.name, gets: 'some' as const, rekeys: isRekeyed(nodes, node) };
@@ -108,6 +111,7 @@ function flowOf({ nodes, sources, clock, discarded, isMerged }: Graph): StepFlow
     outputs: [...written, { topic: discarded, option: 'discarded', gets: 'discarded', rekeys }],
     types: { outputs: [...typed, ...untyped], ...(clock !== null && { clock: { all: [] } }) },
     ids: idFlowOf(nodes),
+    undecidedFilters: undecidedFiltersOf(nodes),
     reshapes: true,
     rekeys,
     ...(retimes ? { timeFrom: 'part' } : { keepsTime: true }),

@@ -1,11 +1,16 @@
 /** What follows from a definition's steps as a whole: their names, the rules of its clock, and whether its inputs have to be merged. */
 
 import { ringHash } from 'threadkeeper/plugin';
+import { USUAL_AHEAD_MS } from '../../core/events/operators/event-clock.ts';
 import type { StepOutline } from '../../core/events/operators/step-counts.ts';
+import type { Discarded } from '../../core/hooks/keyed-operators.ts';
+import type { Keeping } from '../operators/window/closed-windows.ts';
 import type { Call } from './builder.ts';
+import { keepingOf } from './keeping.ts';
 import { type Kind, kindOf } from './kinds.ts';
-import type { Layout, StepIdentity } from './step-state.ts';
+import type { StepIdentity, WantedLayout } from './step-state.ts';
 import { type SourcePlan, withTombstones } from './steps/from.ts';
+import { checkTables, valueInputsOf } from './tables.ts';
 import { takesTombstones } from './tombstones.ts';
 
 export interface Node extends Call, StepIdentity {
@@ -15,6 +20,10 @@ export interface Node extends Call, StepIdentity {
   readonly consumers: readonly { readonly at: number; readonly side: number }[];
   /** Whether its values reach a step that gives them other keys. */
   readonly isRekeyedLater: boolean;
+  /** Whether they reach a `keep`. */
+  readonly isKeptLater: boolean;
+  /** Null unless its values go only to tables. */
+  readonly keeping: Keeping | null;
 }
 
 export interface Source {
@@ -36,11 +45,16 @@ export interface Graph {
   readonly isMerged: boolean;
   readonly keeps: boolean;
   /** Null if no step depends on time. */
-  readonly clock: { readonly outOfOrderMs: number; readonly idleMs: number | null; readonly aheadMs: number } | null;
-  readonly discarded: string | null;
+  readonly clock: {
+    readonly outOfOrderMs: number;
+    readonly idleMs: number | null;
+    readonly aheadMs: number;
+    /** The user has not set `aheadMs`. */
+    readonly distrustsAhead: boolean;
+  } | null;
+  readonly discarded: Discarded;
 }
 
-const AHEAD_MS = 60_000;
 const BEFORE_CALLS: readonly Kind[] = ['from', 'filter', 'map', 'flatMap', 'keyBy', 'tap', 'mapAsync'];
 
 /** @throws TypeError */
@@ -66,11 +80,12 @@ export function graphOf(calls: readonly Call[]): Graph {
   const clock = {
     outOfOrderMs: largest('outOfOrderMs') ?? 0,
     idleMs: largest('idleMs'),
-    aheadMs: largest('aheadMs') ?? AHEAD_MS,
+    aheadMs: largest('aheadMs') ?? USUAL_AHEAD_MS,
+    distrustsAhead: largest('aheadMs') === null,
   };
-  const [discarded = null, second] = new Set(options.flatMap((one) => one.discarded ?? []));
-  if (second !== undefined)
-    throw new TypeError(`it has one topic for discarded values, not ${discarded} and ${second}`);
+  const [topic, second] = new Set(options.flatMap((one) => one.discarded ?? []));
+  const discarded = topic ?? options.find((one) => one.discarded === null)?.discarded;
+  if (second !== undefined) throw new TypeError(`it has one topic for discarded values, not ${topic} and ${second}`);
   const isMerged = inputs.length > 1 || rekeys;
   return {
     nodes,
@@ -107,11 +122,21 @@ function nodesOf(calls: readonly Call[]): readonly Node[] {
     );
     const checksums = [own, lineage, ringHash(endsAfter(calls, at).join())];
     const parents = call.inputs.map((input) => nodes[input] as Node);
-    const isRekeyedLater = callsFrom(calls, at)
-      .slice(1)
-      .some(({ kind }) => kindOf(kind).rekeys);
+    const reached = callsFrom(calls, at).slice(1);
+    const isRekeyedLater = reached.some(({ kind }) => kindOf(kind).rekeys);
     taken.add(name);
-    nodes.push({ ...call, at, name, isNamed: call.plan.name != null, checksums, parents, consumers, isRekeyedLater });
+    nodes.push({
+      ...call,
+      at,
+      name,
+      isNamed: call.plan.name != null,
+      checksums,
+      parents,
+      consumers,
+      isRekeyedLater,
+      isKeptLater: reached.some(({ kind }) => kind === 'keep'),
+      keeping: keepingOf(call, reached),
+    });
   }
   return nodes;
 }
@@ -151,16 +176,17 @@ function check(nodes: readonly Node[]): void {
     for (const earlier of before(nodes, window, valueInputsOf)) checkBeforeWindow(earlier, window);
   for (const call of nodes.filter(({ kind }) => kind === 'mapAsync'))
     for (const earlier of before(nodes, call).toReversed()) checkBeforeCall(earlier, call, nodes);
+  checkTables(nodes);
 }
 
 /** Calls run before their event's batch, so no step before them may need the state, or give values to another step. */
 function checkBeforeCall({ name, kind, consumers }: Node, call: Node, nodes: readonly Node[]): void {
   if (kind === 'merge')
     throw new TypeError(
-      `step ${call.name} cannot follow step ${name}. Give each stream its own mapAsync, and merge after those`,
+      `step ${call.name} cannot follow step ${name}. Give each branch its own mapAsync, and merge after those`,
     );
   if (!BEFORE_CALLS.includes(kind)) {
-    const advice = 'Call before that step, or write its values to a topic, and call in a second definition';
+    const advice = 'Call before that step, or write its values to a topic, and call in a second stream';
     throw new TypeError(`step ${call.name} cannot follow step ${name}, which has state. ${advice}`);
   }
   if (consumers.length > 1) {
@@ -191,11 +217,6 @@ function before(nodes: readonly Node[], node: Node, inputsOf = ({ parents }: Nod
 /** Whether a step's values may have other keys than the events that they come from. */
 export function isRekeyed(nodes: readonly Node[], node: Node): boolean {
   return before(nodes, node).some(({ kind }) => kindOf(kind).rekeys);
-}
-
-/** A new row of a `lookup` emits nothing, so no later step counts it. */
-function valueInputsOf({ kind, parents }: Node): readonly Node[] {
-  return kind === 'lookup' ? parents.slice(0, 1) : parents;
 }
 
 function isTable(nodes: readonly Node[], source: number): boolean {
@@ -249,10 +270,20 @@ export function typesOf(nodes: readonly Node[], { kind, plan, inputs }: Node): r
 }
 
 /** What each partition's list of steps has to have. */
-export function layoutOf({ nodes, isMerged }: Graph): Layout<StepIdentity> {
+export function layoutOf({ nodes, isMerged, clock }: Graph): WantedLayout {
   const stateful = nodes.filter(({ plan }) => plan.hasState);
-  const steps = stateful.map(({ kind, name, isNamed, checksums }) => ({ kind, name, isNamed, checksums }));
-  return { isMerged, steps, tables: nodes.flatMap(({ plan, name }) => (plan.table === undefined ? [] : name)) };
+  const steps = stateful.map(({ kind, name, isNamed, checksums, plan: { shape } }) => {
+    return { kind, name, isNamed, checksums, ...(shape && { shape }) };
+  });
+  const tables = nodes.filter(({ plan }) => plan.table !== undefined);
+  const after = (step: Node) => nodes.flatMap((one) => (before(nodes, one).includes(step) ? one.name : []));
+  return {
+    isMerged,
+    steps,
+    tables: tables.map(({ name }) => name),
+    after: new Map(stateful.map((step) => [step.name, after(step)])),
+    aheadMs: clock?.aheadMs ?? 0,
+  };
 }
 
 /** For `status`. */

@@ -29,6 +29,11 @@ const SUFFIXES: Readonly<Record<string, (side: number) => string | null>> = {
   combineLatest: sideSuffix,
 };
 
+/** Whether the ids of its results come from a count in its state, which a backfill begins again. */
+export function makesIds(kind: string): boolean {
+  return kind === 'window' || kind === 'sliding' || kind === 'groupBy';
+}
+
 /** One way from a topic to a step. */
 export interface Origin {
   readonly topic: string;

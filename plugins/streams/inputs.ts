@@ -16,7 +16,7 @@ export function inputsRecipe(graph: Graph): StepRecipe<Generator> {
     restart: true,
     flow: () => ({ merges }),
     create(_, { mergeTopics, checkpoint, signal, clock: system }) {
-      if (mergeTopics === undefined) throw new NonRetryableError('a definition runs only in a pipeline');
+      if (mergeTopics === undefined) throw new NonRetryableError('a stream runs only in a pipeline');
       const ordered = orderedInputsOf(graph, () => system.now());
       return mergeTopics({ inputs: ordered, idleMs: clock?.idleMs ?? null, checkpoint, signal });
     },

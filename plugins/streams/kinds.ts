@@ -2,6 +2,7 @@
 
 import type { StepKind } from './step.ts';
 import { dedupe } from './steps/dedupe.ts';
+import { filter } from './steps/filter.ts';
 import { from } from './steps/from.ts';
 import { groupBy } from './steps/group-by.ts';
 import { join } from './steps/join.ts';
@@ -12,7 +13,7 @@ import { mapAsync } from './steps/map-async.ts';
 import { processStep } from './steps/process.ts';
 import { scan } from './steps/scan.ts';
 import { sliding } from './steps/sliding.ts';
-import { filter, flatMap, keyBy, map, merge, tap } from './steps/stateless.ts';
+import { flatMap, keyBy, map, merge, tap } from './steps/stateless.ts';
 import { to } from './steps/to.ts';
 import { window } from './steps/window.ts';
 import type { Stream } from './types.ts';

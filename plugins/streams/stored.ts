@@ -1,7 +1,7 @@
 /** What a step may store of a value, and how it gets that back. An entry of the state is JSON, and never changes in place. */
 
 import { jsonChangeIn } from '../../core/events/envelope/json-change.ts';
-import { copyOf, survivesJson } from '../../core/events/operators/state-values.ts';
+import { copyOf, survivesJson, unstorableIn } from '../../core/events/operators/state-values.ts';
 
 /** The names and indexes that lead to a part of a value. */
 type Path = readonly string[];
@@ -25,9 +25,8 @@ export function storable<Value>(value: Value, what: string): Value {
 /** @throws like `storable` */
 export function checkStorable(value: unknown, what: string): void {
   if (value === undefined) throw new TypeError(`${what} is undefined. For no value, use null`);
-  const change = survivesJson(value) ? null : jsonChangeIn(value, what);
-  if (change === null) return;
-  const problem = change.text.replace(/ is stored in its JSON form.*/, ' would not come back from JSON');
+  const problem = unstorableIn(value, what);
+  if (problem === null) return;
   throw new TypeError(`${problem}. What a step stores has to be plain JSON`);
 }
 

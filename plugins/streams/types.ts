@@ -67,28 +67,60 @@ interface Named {
 }
 
 interface Expiring extends Named {
-  /** Forgets a key that has had no new value for this long, in event time. Default: never. */
+  /**
+   * Forgets a key that has had no new value for this long, in event time. Default: never.
+   *
+   * If a deploy adds it, it applies to each stored key once that key gets its next value.
+   */
   readonly ttlMs?: number | undefined;
 }
 
 export interface FromOptions<Value> {
-  /** Returns a value's time: a `Date`, a date as a string, or milliseconds since 1970. Default: the event's `time`. */
-  readonly time?: Of<Value, Date | string | number> | undefined;
+  /** Returns a value's time: a `Date`, a date as a string, or milliseconds since 1970. Default, and with `'event'`: the event's `time`. */
+  readonly time?: Of<Value, Date | string | number> | 'event' | undefined;
   /** How far a value may be behind the newest one and still be on time. Default 0. */
   readonly outOfOrderMs?: number | undefined;
-  /** After this long without events, event time follows the system clock. Default: it stands still. */
+  /**
+   * After this long without events, event time follows the system clock. Default: five seconds behind an event whose sender gave it no time, and otherwise never.
+   *
+   * A partition is not idle while it has a backlog, or while a call of `mapAsync` is open or retried. After a start or a pause, the
+   * whole time has to pass again.
+   */
   readonly idleMs?: number | undefined;
-  /** How far a value may be ahead of the system clock. Default: a minute. */
+  /**
+   * How far a value may be ahead of the system clock. Default: a minute, and it then moves event time only to when it was stored.
+   *
+   * A value that is further ahead is discarded. In a test topology, every value moves event time to its own time, and the first ones
+   * may have any date.
+   */
   readonly aheadMs?: number | undefined;
-  /** The topic for values that are late, too early or without a key. Default: they are only counted. */
-  readonly discarded?: string | undefined;
+  /**
+   * The topic for values that are late, too early or without a key. Null drops them. Default: they become dead letters.
+   *
+   * The attribute `discardcause` has the cause. With this option, a late value that a step takes in part makes no dead letter either.
+   * `onPoison: 'skip'` drops such values too.
+   */
+  readonly discarded?: string | null | undefined;
 }
 
-/** Reads a topic. A topic from `defineTopic` types and validates the values. The options of time hold for the whole definition. */
+/** Reads a topic. A topic from `defineTopic` types and validates the values. The options of time hold for the whole stream. */
 export type From = <Topic extends TopicRef>(
   topic: Topic,
   options?: FromOptions<DataOf<Topic>>,
 ) => Stream<DataOf<Topic>>;
+
+interface FilterOptions {
+  /**
+   * Whether a dropped value deletes its key in a later `keep`, `groupBy` or table of a `lookup`, if only `map`, `filter` and `tap` lie in
+   * between. Default: true after `groupBy`, `combineLatest` or a window. Where both could be meant, you have to choose.
+   *
+   * You have to choose for the totals of `scan`, for the values of a topic, and for results that have passed `keyBy`, `dedupe`,
+   * `merge` or `lookup`. But from a topic that is not compacted to `keep`, the default is false, as it is in all other cases. The
+   * functions in between don't get the dropped value. A window's dropped result removes only that window's result. If that was its key's latest, `keep`
+   * falls back to the last earlier window that matches, unless that is from before 0.2. The rows of a `lookup` don't fall back.
+   */
+  readonly deletes?: boolean | undefined;
+}
 
 interface Calendar<Value> {
   /** A time zone such as `Europe/Berlin`, or a function that returns one. Default: UTC. */
@@ -106,9 +138,13 @@ export type WindowKind<Value> =
   | { readonly session: { readonly gapMs: number } };
 
 export interface WindowOptions extends Named {
-  /** Also emits the result so far after each value, with `final: false`. Default false. */
+  /**
+   * Also emits the result so far after each value, with `final: false`. Default false.
+   *
+   * Such a result has the time of its value. No window may follow, because it would count a value several times.
+   */
   readonly early?: boolean | undefined;
-  /** How long late values can still amend a closed window. Default 0. */
+  /** How long late values can still amend a closed window. Default: while a table keeps it, if only `keep` gets its results. Otherwise 0. */
   readonly lateMs?: number | undefined;
 }
 
@@ -128,11 +164,19 @@ export interface WindowResult {
   final: boolean;
   /** 1, 2 … if late values have amended the window. */
   revision?: number;
+  /** Only if it may lack events, as after a deploy. A backfill makes it whole. */
+  partial?: true;
 }
 
 type Numeric<Value> = Of<Value, number | null | undefined>;
 
-/** One field of a window's result. A value for which `of` returns `undefined` is left out, and for numbers also `null`. */
+/**
+ * One field of a window's result. A value for which `of` returns `undefined` is left out, and for numbers also `null`.
+ *
+ * If `where` accepts no value, a rule such as `max` or `last` gives `null`. `count` with `of` also leaves out `null`, `false`, blank
+ * strings and markers such as `-` or `n/a`, but it counts `NA`, `none` and `nan`. A percentile is exact for `p` of 0 and 100, and for
+ * whole numbers below 1,000.
+ */
 export type AggregateRule<Value> = {
   /** The rule takes only the values that this function accepts. Default: all. */
   readonly where?: Of<Value, boolean>;
@@ -150,13 +194,29 @@ interface TopRule<Value> {
   /** The rule takes only the values that this function accepts. Default: all. */
   readonly where?: Of<Value, boolean>;
   readonly of: Of<Value, unknown>;
-  /** What a value adds to its total. It may be negative only in a sliding window and after `groupBy`. Default 1. */
+  /**
+   * What a value adds to its total. It may be negative only in a sliding window and after `groupBy`. Default 1.
+   *
+   * With `null` or `undefined`, here or from `of`, the value is left out.
+   */
   readonly weight?: Numeric<Value>;
-  /** How many to list. Default 10. */
+  /**
+   * How many to list. Default 10.
+   *
+   * At most 1,000. Equal totals go by value: first numbers, then strings by their UTF-16 code units, and then other JSON.
+   *
+   * A value costs as much among a million others as among a hundred.
+   */
   readonly max?: number;
 }
 
-/** One field of the result of a sliding window or of `groupBy`. These aggregates can take a value back. */
+/**
+ * One field of the result of a sliding window or of `groupBy`. These aggregates can take a value back.
+ *
+ * In an empty group, `count`, `sum` and `distinct` are 0, `top` is `[]`, and the others are `null`. `first` and `last` go by time, and
+ * then by arrival, where a changed row arrives again. The functions run once, when a value arrives. A number beyond ±1e290 in a sum
+ * fails its event, and so does a `first`, `last` or `take` of more than 20,000 characters.
+ */
 export type ReversibleRule<Value> = {
   /** The rule takes only the values that this function accepts. Default: all. */
   readonly where?: Of<Value, boolean>;
@@ -230,6 +290,8 @@ export interface SlidingResult {
   start: string;
   /** The window's last instant, which is the result's time, in RFC 3339 format. */
   end: string;
+  /** Only if it may lack events, as after a deploy. A backfill makes it whole. */
+  partial?: true;
 }
 
 /** What `handle` and `onTimer` of `process` may return. */
@@ -251,7 +313,11 @@ interface ProcessContext<State> extends ValueContext {
 }
 
 export interface Processor<Value, State, OfValue, OfTimer> extends Named {
-  /** A Standard Schema that types and validates each key's state. Default, and with `true`: any JSON. */
+  /**
+   * A Standard Schema that types and validates each key's state. Default, and with `true`: any JSON.
+   *
+   * Without a schema, write the types yourself: `process<State, Emitted>(…)`.
+   */
   readonly state?: StandardSchema<unknown, State> | true | undefined;
   handle(value: Value, context: ProcessContext<State>): Processed<NoInfer<State>, OfValue>;
   onTimer?(timer: Timer, context: ProcessContext<State>): Processed<NoInfer<State>, OfTimer>;
@@ -267,7 +333,12 @@ export interface JoinOptions<Alone extends Unmatched = Unmatched> extends Named 
 }
 
 export interface DedupeOptions<Value> extends Named {
-  /** Returns what makes two values of a key duplicates. Default: the `source` and `id` of their events. */
+  /**
+   * Returns what makes two values of a key duplicates. Default: the `source` and `id` of their events.
+   *
+   * A value for which it returns `undefined`, `null` or `''` always passes. After `merge`, the default also drops a copy that has come
+   * through another topic with the same key, `source`, `id` and value, unless one of your pipelines writes to either topic.
+   */
   readonly by?: Of<Value, unknown> | undefined;
   /** How long a value is remembered, in event time. Default: an hour. */
   readonly withinMs?: number | undefined;
@@ -276,9 +347,18 @@ export interface DedupeOptions<Value> extends Named {
 interface ToOptions<Value, Tombstones> {
   /** The type of the events. Default: that of the input, or `window` or `join` after such a step. */
   readonly type?: string | undefined;
-  /** Returns an event's id. Default: it is derived from the id of the input. */
+  /**
+   * Returns an event's id. Default: it is derived from the id of the input.
+   *
+   * After `flatMap`, `merge`, `combineLatest` and `process`, that id has a suffix such as `#2` or `~1`. A second `to` for the same
+   * topic adds `~to2`. A join derives it from both partners, and a timer from its key, name, time and cause.
+   */
   readonly id?: Of<Value, string | number> | undefined;
-  /** Writes `null` as a tombstone, which deletes its key in a compacted topic. Default false. */
+  /**
+   * Writes `null` as a tombstone, which deletes its key in a compacted topic. Default false.
+   *
+   * The schema of a typed topic then need not accept `null`.
+   */
   readonly tombstones?: Tombstones | undefined;
 }
 
@@ -310,9 +390,12 @@ export interface Stream<Value, Kept = never> {
   /** Only for the compiler. */
   readonly '~types'?: { readonly value: Value; readonly kept: Kept };
   /** Passes on the values that a type guard accepts. */
-  filter<Narrow extends Value>(accepts: (value: Value, context: ValueContext) => value is Narrow): Stream<Narrow, Kept>;
+  filter<Narrow extends Value>(
+    accepts: (value: Value, context: ValueContext) => value is Narrow,
+    options?: FilterOptions,
+  ): Stream<Narrow, Kept>;
   /** Passes on the values for which the function returns true. */
-  filter(accepts: Of<Value, boolean>): Stream<Value, Kept>;
+  filter(accepts: Of<Value, boolean>, options?: FilterOptions): Stream<Value, Kept>;
   /** Replaces each value. */
   map<Next>(change: Of<Value, Next & Sync<Next>>): Stream<Next, Kept>;
   /**
@@ -329,7 +412,13 @@ export interface Stream<Value, Kept = never> {
   flatMap<Next>(expand: Of<Value, Iterable<Next> & object>): Stream<Next, Kept>;
   /** Gives each value a new key. */
   keyBy(key: Of<Value, string | number>): Stream<Value, Kept>;
-  /** Keeps a running total for each key, and emits it after each value. */
+  /**
+   * Keeps a running total for each key, and emits it after each value.
+   *
+   * The total has the newest time that its key has seen. Each key begins with a deep copy of `seed`, unless that is frozen at every
+   * level. A seed with private members is refused. If an event fails, `add` may run again for its key's earlier values in the batch,
+   * but only for a total with 128 or more members and items.
+   */
   scan<Total>(add: Add<Total, Value>, seed: Total, options?: Expiring): Stream<Total, Kept>;
   /** Drops the duplicates among a key's values. */
   dedupe(options?: DedupeOptions<Value>): Stream<Value, Kept>;
@@ -337,7 +426,13 @@ export interface Stream<Value, Kept = never> {
   merge<Others extends readonly Other[]>(
     ...others: Others
   ): Stream<Value | ValueIn<Others[number]>, Kept | KeptIn<Others[number]>>;
-  /** Aggregates each key's values of the last `sizeMs`, and emits whenever a value enters or leaves. Continue with `aggregate`. */
+  /**
+   * Aggregates each key's values of the last `sizeMs`, and emits whenever a value enters or leaves. Continue with `aggregate`.
+   *
+   * At equal times, old values leave first. A late value that is still inside counts at once, and leaves by its own time. An older one
+   * is discarded, unless the results go only to `keep`, and pass no `filter` with `deletes: false`. The step's default name is
+   * `sliding`.
+   */
   window(
     kind: { readonly sliding: { readonly sizeMs: number } },
     options?: Named,
@@ -348,12 +443,16 @@ export interface Stream<Value, Kept = never> {
   window(kind: WindowKind<Value>, options?: WindowOptions): WindowedStream<Value, Kept>;
   /**
    * Treats the stream as a table: a value replaces its key's row, and `null` deletes it. Continue with `aggregate`.
+   *
+   * A change emits for the old group first, and then for the new one. A result has the newest time that the step has seen. After a
+   * deletion, older values of that key are ignored for a day by the system clock. `erase` deletes the key's row, whose group then
+   * emits its new totals, and also the group of that name. The rows of an erased group count again when they next change.
    * @param by  returns a row's group, or `null` for none
    */
   groupBy(
     by: Of<NonNullable<Value>, string | number | null | undefined>,
     options?: Named,
-  ): GroupedStream<NonNullable<Value>, { key: string }, Kept>;
+  ): GroupedStream<NonNullable<Value>, { key: string; partial?: true }, Kept>;
   /** Pairs the values of two streams that have the same key and are close in time. */
   join<Right, Also = never, Alone extends Unmatched = 'none'>(
     other: Other<Right, Also>,
@@ -370,7 +469,13 @@ export interface Stream<Value, Kept = never> {
     table: Other<Row, Also>,
     options?: LookupOptions<Value>,
   ): Stream<{ left: Value; right: NonNullable<Row> | null }, Kept | Also>;
-  /** Emits a key's latest values of both streams after each change. A side is `null` before its first value, and `null` deletes it. */
+  /**
+   * Emits a key's latest values of both streams after each change. A side is `null` before its first value, and `null` deletes it.
+   *
+   * Each pair has the newest time that its key has seen.
+   *
+   * After a key is deleted on both sides, older values are ignored for a day.
+   */
   combineLatest<Right, Also = never>(
     other: Other<Right, Also>,
     options?: Expiring,
@@ -379,12 +484,18 @@ export interface Stream<Value, Kept = never> {
   process<State = unknown, OfValue = never, OfTimer = OfValue>(
     processor: Processor<Value, State, OfValue, OfTimer>,
   ): Stream<OfValue | OfTimer, Kept>;
-  /** Writes the values to a topic, and returns this stream. */
+  /**
+   * Writes the values to a topic, and returns this stream.
+   *
+   * A Kafka client's record is written as it came if it has passed only `filter`, `tap`, `keyBy`, `merge`, `dedupe`, or a `map` that
+   * returns its argument. It gains `ce_` headers with the input's id, type, source and time, and its timestamp is the time of writing.
+   * The output of a schema is written as JSON.
+   */
   to<Topic extends TopicRef, Tombstones extends boolean = false>(
     topic: Topic & Accepts<Topic, NoInfer<Tombstones> extends true ? Exclude<Value, null> : Value>,
     options?: ToOptions<Value, Tombstones>,
   ): Stream<Value, Kept>;
-  /** Keeps each key's latest value in a table with this name, which the definition's `kept` returns. A definition may have any number of those. */
+  /** Keeps each key's latest value in a table with this name, which the stream's `kept` returns. A stream may have any number of those. */
   keep<const Options extends KeepOptions & { readonly name: string }>(
     options: Options & { readonly [_ in Exclude<keyof Options, keyof KeepOptions>]: never },
   ): Stream<
@@ -396,7 +507,12 @@ export interface Stream<Value, Kept = never> {
     this: Other<unknown, Earlier> & IfNamed<Earlier, unknown, never>,
     options?: Omit<KeepOptions, 'name'>,
   ): Stream<Value, NonNullable<Value> | Extract<Earlier, NamedTable>>;
-  /** Keeps each key's value with the latest time, for `stateOf`, `states`, `stateOf$` and `states$`. `null` deletes it. Returns this stream. */
+  /**
+   * Keeps each key's value with the latest time, for `stateOf`, `states`, `stateOf$` and `states$`. `null` deletes it. Returns this stream.
+   *
+   * For a day after a `null`, by the system clock, older values of that key are ignored. `setState` replaces a value at once, and the
+   * key's next value replaces that in turn, whatever its time.
+   */
   keep(options?: Omit<KeepOptions, 'name'>): Stream<Value, NonNullable<Value>>;
 }
 
@@ -406,7 +522,14 @@ export interface KeepOptions {
   readonly name?: string | undefined;
   /** Deletes a key's latest value once it is this old, in event time. Default: never. */
   readonly ttlMs?: number | undefined;
-  /** Behind a window: also holds the result of each window for `historyOf`, until event time is this far past its end. */
+  /**
+   * Behind a window: also holds the result of each window for `historyOf`, until event time is this far past its end.
+   *
+   * A newer result of a window replaces the earlier one, and `null` from a `map` removes it. `ttlMs` and `setState` change only the
+   * latest value. If a deploy adds this option, the history begins with the next result, and a backfill adds the earlier ones. A
+   * changed time also applies to the stored results. If you remove the option or import a table, those results stay until an erase or
+   * a reprocess.
+   */
   readonly historyMs?: number | undefined;
 }
 
@@ -443,7 +566,7 @@ type IfNamed<Kept, Then, Else> = unknown extends Kept
 
 type OrUnknown<Kept> = [Kept] extends [never] ? unknown : Kept;
 
-/** A definition, with the types of what it keeps. It has `kept` if its function returns a stream with a named table. */
+/** A stream, with the types of what it keeps. It has `kept` if its function returns a branch with a named table. */
 export type DefinedPipeline<Kept> = PipelineDefinition<OrUnknown<Exclude<Kept, NamedTable>>> &
   IfNamed<Kept, Tables<Extract<Kept, NamedTable>>, unknown>;
 
@@ -453,10 +576,10 @@ export interface PipelineDefinition<Kept = unknown> extends Plugin {
   readonly '~kept'?: Kept;
 }
 
-/** Where the steps of a definition run. */
+/** Where the steps of a stream run. */
 export interface PipelineOptions {
   /** How many worker threads share its partitions. Default 0: the app's thread runs its steps. Its entry in `pipelines` overrides this. */
   readonly threads?: number | undefined;
-  /** `import.meta.url` of the module that exports the definition. Threads need it, unless the rc file lists that module by its path. */
+  /** `import.meta.url` of the module that exports the stream. Threads need it, unless the rc file lists that module by its path. */
   readonly file?: string | URL | undefined;
 }

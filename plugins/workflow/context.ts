@@ -22,7 +22,12 @@ export interface StepOptions<Result = unknown> extends StepRetry {
 export interface CallOptions<Reply = unknown> extends Pick<StepRetry, 'onExhausted'> {
   /** As for a step. `stepId` is the attribute `workflowstep` of the call's event. */
   undo?(reply: Reply | undefined, call: StepCall & { readonly stepId: string }): unknown;
-  /** If the run fails or is cancelled before the reply, the child's key gets an event of this type. */
+  /**
+   * If the run fails or is cancelled before the reply, the child's key gets an event of this type.
+   *
+   * If the handler has not started the call by then, it never does, unless it has tasks, as a job has. Without this option, a redrive
+   * of the call's dead letter still runs the handler.
+   */
   readonly cancelWith?: string | undefined;
   /** Default: no limit. A `memory` topic needs one. */
   readonly timeoutMs?: number | undefined;
@@ -34,7 +39,12 @@ export interface CallOptions<Reply = unknown> extends Pick<StepRetry, 'onExhaust
 export interface ChildOptions<Result = unknown> {
   /** Reverses a child that has finished, if the run fails or is cancelled, or no longer waits for it. Any other child undoes itself. */
   undo?(result: Result | undefined, call: StepCall & { readonly stepId: string }): unknown;
-  /** Lets others send events to the child. Another open run with this key holds the parent until it ends. Default: a new key. */
+  /**
+   * Lets others send events to the child. Another open run with this key holds the parent until it ends. Default: a new key.
+   *
+   * The child's tenant and its erase follow this key. The child replaces an ended job, or an ended run of a workflow with `restart`.
+   * Any other ended run holds the parent: add `restart`, or erase the key, and retry the parent.
+   */
   readonly key?: string | undefined;
   /** After this time the child is cancelled. Once it has ended, `run` gets a `StepError`. Default: no limit. */
   readonly timeoutMs?: number | undefined;
@@ -67,7 +77,11 @@ export interface ProvidedContext<Options = undefined, Data = unknown> {
   readonly options: Options;
   /** The workflow's `version` when this run began. */
   readonly version: number;
-  /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
+  /**
+   * Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`.
+   *
+   * `action` runs in the async context in which you call `step`. Its result waits for a backlog of earlier events, as a timer does.
+   */
   step<Result>(
     name: string,
     action: (call: StepContext) => Result | PromiseLike<Result>,
@@ -77,7 +91,11 @@ export interface ProvidedContext<Options = undefined, Data = unknown> {
   sleep(name: string, ms: number): Promise<void>;
   /** Resolves at a time: a `Date`, milliseconds since 1970, or an RFC 3339 string. */
   sleepUntil(name: string, time: Date | number | string): Promise<void>;
-  /** Resolves with the key's next event of this type, even if that came before the call. */
+  /**
+   * Resolves with the key's next event of this type, even if that came before the call.
+   *
+   * If several open waits fit an event, the oldest takes it. An event that is stored after a wait's timeout is too late for that wait.
+   */
   waitFor<Data = unknown>(
     type: string,
     options?: WaitOptions<Data> & { readonly timeoutMs?: undefined },
@@ -89,7 +107,13 @@ export interface ProvidedContext<Options = undefined, Data = unknown> {
   ): Promise<(CloudEvent & { readonly data: Data }) | undefined>;
   /** Publishes an event exactly once, with its data as it is now. An undo can call it too. */
   emit<Topic extends TopicRef>(name: string, topic: Topic, event: EventInitOf<NoInfer<Topic>>): void;
-  /** Sends a request to a handler or a workflow, and resolves with its reply. If that fails, it throws a `StepError`. */
+  /**
+   * Sends a request to a handler or a workflow, and resolves with its reply. If that fails, it throws a `StepError`.
+   *
+   * If the request becomes a dead letter, a retry of the run sends it again, with today's data. That must not change its key or `id`.
+   * You can send the starting event of a workflow or a job, so that several callers share one run. The caller does not own that run: a
+   * cancel leaves it running unless you set `cancelWith`, and an ended workflow gives its earlier result.
+   */
   call<Topic extends TopicRef>(
     name: string,
     topic: Topic,
@@ -110,13 +134,20 @@ export interface ProvidedContext<Options = undefined, Data = unknown> {
   /**
    * Calls `each` for every item, `concurrency` (10) at a time, and resolves with the results in order. After a failure it
    * starts no more, and rejects once the running ones have ended.
+   *
+   * A held item gives its place to the next one, up to 1,000 of them, unless `concurrency` is 1.
    */
   map<Item, Result>(
     items: Iterable<Item>,
     each: (item: Item, index: number) => Result | PromiseLike<Result>,
     options?: { readonly concurrency?: number | undefined },
   ): Promise<Result[]>;
-  /** Runs all branches, and settles like the first that does. The others are stopped, as by a cancel, but not undone. */
+  /**
+   * Runs all branches, and settles like the first that does. The others are stopped, as by a cancel, but not undone.
+   *
+   * It settles once their running attempts have ended. A loser's open wait closes, so a loop of races misses no event. An event that a
+   * loser has already taken is used up, and that is logged.
+   */
   race<Branches extends Readonly<Record<string, () => unknown>>>(branches: Branches): Promise<RaceResult<Branches>>;
   /** Stores JSON as the run's `shown`, for `stateOf` and the web page. */
   show(json: unknown): void;
@@ -127,6 +158,9 @@ export interface ProvidedContext<Options = undefined, Data = unknown> {
   /**
    * Return its value from `run` to end this round, and begin the next with `data` and the current `version`. The run keeps its unread
    * events. Its steps are dropped, and can no longer be undone.
+   *
+   * It also keeps its known ids, its parent, its priority, `shown` and its callers. The run is held, with its old round intact, if
+   * `input` refuses the data, if you forget the `return`, or if you pass on a field that `input` changes each time.
    */
   continueAsNew(...data: undefined extends Data ? [data?: Data] : [data: Data]): never;
 }

@@ -38,9 +38,17 @@ export interface WorkflowOptions<
 > extends RunSettings<Topic, Options, Input> {
   /** A whole number from 1. Raise it when you change the steps. Default 1. */
   readonly version?: number;
-  /** The type of the event that cancels the key's run, and undoes its steps. */
+  /**
+   * The type of the event that cancels the key's run, and undoes its steps.
+   *
+   * A cancel that arrives up to an hour before its start still counts. `app.cancel` does not stop a run.
+   */
   readonly cancelOn?: string;
-  /** A start replaces the key's ended run. Default false. */
+  /**
+   * A start replaces the key's ended run. Default false.
+   *
+   * A failed or cancelled run is replaced after its undo.
+   */
   readonly restart?: boolean;
   /** A schema for each type of event that a run takes. They type and check `send` and `waitFor`. Default: any type, with any data. */
   readonly events?: Events;

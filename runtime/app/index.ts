@@ -91,6 +91,7 @@ export type { HeldLock } from './calls/coordination/locks.ts';
 export { RuntimeConnectionError } from './calls/link/http-link.ts';
 export type { HistoryOptions } from './calls/operations/history-options.ts';
 export type { AppPageOptions } from './calls/operations/page-options.ts';
+export type { ReadOptions } from './calls/operations/read-topic.ts';
 export type { RuntimeOperations } from './calls/operations/runtime-operations.ts';
 export {
   type AppConfiguration,

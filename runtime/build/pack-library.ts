@@ -95,7 +95,7 @@ function readModules(): Modules {
 /** A module follows its imports, so none of a cycle is packed. */
 function packable(modules: Modules): Modules {
   const packed = new Map<string, ModuleFunction>();
-  for (let before = -1; before < packed.size; ) {
+  for (let before = -1; before < packed.size;) {
     before = packed.size;
     for (const [path, module] of modules) {
       if (module.text === null || PARTS_OF_LOADER.includes(path)) continue;

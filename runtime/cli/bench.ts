@@ -91,7 +91,7 @@ async function measure(
   const fromMs = preciseMs() + WARM_UP_MS;
   const endMs = fromMs + seconds * 1000;
   const requestRepeatedly = async (client: Client): Promise<void> => {
-    for (let sentMs = preciseMs(); sentMs < endMs; ) {
+    for (let sentMs = preciseMs(); sentMs < endMs;) {
       await request(client);
       const nowMs = preciseMs();
       if (sentMs >= fromMs) latencies.add(nowMs - sentMs);

@@ -46,6 +46,12 @@ function declareReading(events: Command, run: RunCommand): void {
   askingCommand(events, 'tail', 'print the events of a topic, one per line, without joining a consumer group')
     .argument('<TOPIC>', 'a topic; unless it is a log topic, only --follow works, and shows new events')
     .option('--from <POSITION>', `${PLACE_HELP}; default: the last 10 events`, (text) => parsePlace(text, wallMs()))
+    .addOption(
+      new Option('--to <POSITION>', 'end before this position; default: the end')
+        .argParser((text) => parsePlace(text, wallMs()))
+        .conflicts('follow'),
+    )
+    .option('--key <K>', 'only events with this key')
     .option('--partition <P>', 'only this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
     .option(
       '-n <N>',
@@ -54,8 +60,13 @@ function declareReading(events: Command, run: RunCommand): void {
     )
     .option('-f, --follow', 'keep printing new events', false)
     .addHelpText(
+      'after',
+      "\nThe times of --from and --to say when an event was stored. To select by an event's own time, use threadkeeper query.",
+    )
+    .addHelpText(
       ...examples(
         'threadkeeper events tail orders -n 100',
+        'threadkeeper events tail orders --key k1 --from 2h --to 1h',
         'threadkeeper events tail orders --from 15m --follow --json | jq .event.data',
         'threadkeeper events tail orders --from 2024-05-01T10:00:00Z --partition 3 -n 1',
       ),
@@ -236,7 +247,7 @@ function declareStateReads(events: Command, run: RunCommand): void {
     .option('--history', 'list the result of each window of KEY, from a keep with historyMs')
     .option('--from <TIME>', 'with --history: only windows that start at TIME or later')
     .option('--to <TIME>', 'with --history: only windows that start before TIME')
-    .option('--timezone <ZONE>', 'with --history: the time zone of a TIME that has none (default: UTC)')
+    .option('--timezone <ZONE>', "with --history: the time zone of a TIME that has none (default: the table's)")
     .option('--reverse', 'with --history: list the latest window first')
     .addHelpText(
       ...examples(
@@ -474,11 +485,11 @@ function declareForget(events: Command, run: RunCommand): void {
 }
 
 function declareBackfill(events: Command, run: RunCommand): void {
-  askingCommand(events, 'backfill', "compute a definition's tables again while they stay readable; Ctrl-C cancels it")
-    .argument('<TABLE|DEFINITION>', 'a table such as site/countries, or a definition for all its tables')
+  askingCommand(events, 'backfill', "compute a stream's tables again while they stay readable; Ctrl-C cancels it")
+    .argument('<TABLE|STREAM>', 'a table such as site/countries, or a stream for all its tables')
     .option(
       '--from <TIME>',
-      'only replace the windows that begin at this event time (2026-05-01T00:00Z) or age (7d), or later; needed if retention has removed events',
+      'only replace the windows that begin at this event time (2026-05-01T00:00Z) or age (7d), or later',
       (text) => parseTimeOrAge(text, wallMs()),
     )
     .option('--skip-failed', 'skip the events and results that fail; default: the first one ends the backfill', false)

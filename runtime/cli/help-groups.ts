@@ -8,7 +8,7 @@ type Groups = Readonly<Record<string, readonly string[]>>;
 const GROUPS: Readonly<Record<string, Groups>> = {
   threadkeeper: {
     'Get started:': ['init', 'start', 'doctor'],
-    'Watch and repair:': ['status', 'events', 'config'],
+    'Watch and repair:': ['status', 'query', 'events', 'config'],
     'Back up and maintain:': ['backup', 'restore', 'verify', 'purge', 'warm-cache'],
     'Try one plugin:': ['generate', 'propagate', 'handle'],
     'Work with ZooKeeper:': ['cli', 'history', 'bench', 'debug'],

@@ -5,17 +5,35 @@ import { messageOf } from '../../core/kit/errors.ts';
 import { parseJson } from '../../core/kit/json-text.ts';
 import { SERVER_ID_MAX } from '../ensemble/replicas.ts';
 import type { StandbyThreads } from '../ensemble/standby.ts';
+import { wallMs } from '../kit/clock.ts';
 import { readVersion } from '../kit/package-version.ts';
 import { askingCommand, completeClientPort, type RunCommand, withProcessOptions } from './base/client-port.ts';
 import { ExitCode } from './base/exit-code.ts';
 import { wholeNumberIn } from './base/start-arguments.ts';
 import { declareStart, wholeNumber } from './base/start-options.ts';
+import { parseTimeOrAge } from './events/arguments.ts';
 import { declareEvents } from './events-options.ts';
 import { GROUPED_HELP } from './help-groups.ts';
+import { addHelpNotes } from './help-notes.ts';
 
 /** @param argv  as process.argv @param threads  for `start` @returns the exit code */
 export async function runProgram(argv: readonly string[], threads: StandbyThreads | null): Promise<number> {
   let exitCode: number = ExitCode.ok;
+  const program = declareProgram(threads, (code) => {
+    exitCode = code;
+  });
+  try {
+    await program.parseAsync([...argv]);
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    // Commander also throws after printing help or the version, with 0.
+    return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
+  }
+  return exitCode;
+}
+
+/** `npm run manual` makes docs/appendix/commands.md from these declarations. */
+export function declareProgram(threads: StandbyThreads | null, setExitCode: (code: number) => void): Command {
   const program = new Command('threadkeeper')
     .description('A worker-thread runtime whose plugins process events as Kafka does, and coordinate as ZooKeeper does')
     .version(readVersion(), '-V, --version', 'print the version')
@@ -29,11 +47,11 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
   const run: RunCommand =
     (load) =>
     async (...args) => {
-      exitCode = await (await load())(...args);
+      setExitCode(await (await load())(...args));
     };
   declareStart(program, async (options) => {
     const { runStart } = await import('./start.ts');
-    exitCode = await runStart(options, threads);
+    setExitCode(await runStart(options, threads));
   });
   // For the list of commands only: main.ts takes `cli` before commander sees it.
   program
@@ -45,18 +63,12 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
   declareDirectories(program, run);
   declareChecks(program, run);
   declareSteps(program, run);
+  declareQuery(program, run);
   declareEvents(program, run);
   declareDebug(program, run);
+  addHelpNotes(program);
   pointToEvents(program);
-
-  try {
-    await program.parseAsync([...argv]);
-  } catch (error) {
-    if (!(error instanceof CommanderError)) throw error;
-    // Commander also throws after printing help or the version, with 0.
-    return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
-  }
-  return exitCode;
+  return program;
 }
 
 /** People try `threadkeeper runs` or `threadkeeper dlq` first, and commander suggests only commands of the same level. */
@@ -171,6 +183,29 @@ function declareChecks(program: Command, run: RunCommand): void {
     .description('create a starter app with a stream, a handler, a job, a workflow and a test')
     .argument('[DIR]', 'target directory', '.')
     .action(run(async () => (await import('./init.ts')).runInit));
+}
+
+function declareQuery(program: Command, run: RunCommand): void {
+  const time = (text: string) => parseTimeOrAge(text, wallMs());
+  askingCommand(program, 'query', 'run SQL over the topics and tables of a running threadkeeper')
+    .usage('[options] [STATEMENT]\n       threadkeeper query [options] --into FILE NAME...')
+    .argument('[STATEMENT...]', "one select, in SQLite's dialect; default: list the names and their columns")
+    .addOption(new Option('--csv', 'as CSV').conflicts('json'))
+    .option('--into <FILE>', 'copy the named topics and tables to a new SQLite file')
+    .option('--since <TIME>', 'copy only events whose own time is this or later: a time, or an age (15m, 2h, 1d)', time)
+    .option('--until <TIME>', 'copy only events whose own time is before this', time)
+    .addHelpText(
+      'after',
+      `
+In a history, --since and --until select windows by their start. Times are in UTC.
+
+Examples:
+  threadkeeper query --since 1h "select key, max(data->>'value') from metrics group by key"
+  threadkeeper query --csv 'select * from "site/days" order by hits desc limit 10'
+  threadkeeper query --into copy.sqlite metrics site/days
+`,
+    )
+    .action(run(async () => (await import('./query/query.ts')).runQuery));
 }
 
 function declareDebug(program: Command, run: RunCommand): void {

@@ -39,7 +39,11 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
   ];
   const server = port === null ? connectString : `localhost:${port}`;
   const option = port === null || port === 2181 ? '' : ` --client-port ${port}`;
-  const commands = [...(server === '' ? [] : [`cli -server ${server} ls /`]), `status${option}`];
+  const commands = [
+    ...(server === '' ? [] : [`cli -server ${server} ls /`]),
+    `status${option}`,
+    ...firstQuery(pipelines, option),
+  ];
   return [
     `${style(32, 'ready')} in ${ready.ms} ms`,
     '',
@@ -51,6 +55,16 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
     `  ${style(2, 'stop'.padEnd(10))} Ctrl-C`,
     '',
   ].join('\n');
+}
+
+/** A query of the first table that has a name. The name of another one may also be that of a topic. */
+function firstQuery(pipelines: readonly PipelineConfig[], option: string): readonly string[] {
+  const [table] = pipelines.flatMap((one) =>
+    (definedSteps(one) ?? [])
+      .flatMap((step) => /^keep ([\w.-]+)/.exec(step)?.slice(1) ?? [])
+      .map((name) => `${one.name}/${name}`),
+  );
+  return table === undefined ? [] : [`query${option} 'select * from "${table}" limit 10'`];
 }
 
 /** The page, and the screen of each definition that has live tables. */

@@ -57,8 +57,7 @@ import { definePipeline } from 'threadkeeper/streams';
 export const readings = defineTopic('readings', fields({ celsius: number() }));
 
 export default definePipeline('climate', (from) =>
-  // With idleMs, the last window closes even if the readings stop.
-  from(readings, { idleMs: 5000 })
+  from(readings)
     .window({ tumbling: { sizeMs: 2000 } })
     .aggregate({ celsius: { by: 'mean', of: (reading) => reading.celsius } })
     .to('averages'),

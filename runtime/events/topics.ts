@@ -31,8 +31,8 @@ export {
   StuckGroups,
 } from './topics/consume/stuck-groups.ts';
 export { followTopic } from './topics/consume/topic-follow.ts';
-export { readPiece } from './topics/consume/topic-reader.ts';
-export { scanTopic } from './topics/consume/topic-scan.ts';
+export { readPiece, topicBounds } from './topics/consume/topic-reader.ts';
+export { scanPartition, scanTopic } from './topics/consume/topic-scan.ts';
 export { type SearchOptions, searchTopic } from './topics/consume/topic-search.ts';
 export {
   TAIL_LAST_MAX,

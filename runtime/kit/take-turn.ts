@@ -4,6 +4,7 @@
  *
  *     a long loop                    if (isTurnOver(clock)) await takeTurn(clock);
  *     callers that wake together     await takeTurn(clock);
+ *     thousands of short callers     `SharedTurns`
  *     a loop that may never wait     `EndlessLoop`
  *     work that cannot stop midway   core/kit/piece-size.ts says how much of it fits
  *
@@ -20,6 +21,8 @@ import { preciseMs } from './clock.ts';
 export const TURN_MS = 4;
 /** On a thread whose turns are long anyway, waiting work gets this share of the time since its last turn. Otherwise it would starve. */
 const BUSY_THREAD = { share: 0.5, turnMsMax: 50 };
+/** Our own pieces and a garbage collection can make a turn long too. So a thread is busy only after several long turns, or a very long one. */
+const LONG_TURN = { ms: 2 * TURN_MS, inARow: 4, aloneMs: 32 };
 const ROUNDS_MAX = 32;
 
 interface Clock {
@@ -30,6 +33,7 @@ const waiting = new Fifo<() => void>();
 let isServing = false;
 /** Null until somebody asks in this turn, so an idle thread sets no immediates. */
 let turnEndMs: number | null = null;
+let longTurns = 0;
 let nextTurn: NodeJS.Immediate | undefined;
 
 /** Whether our time in this turn of the event loop is used up. That time begins with the first call. */
@@ -38,6 +42,11 @@ export function isTurnOver(clock?: Clock): boolean {
   if (turnEndMs !== null) return preciseMs() >= turnEndMs;
   beginTurn(TURN_MS);
   return false;
+}
+
+/** Call it before work that cannot wait. Its time then counts against this turn, so that other work yields sooner. */
+export function countAsWork(clock?: Clock): void {
+  isTurnOver(clock);
 }
 
 function beginTurn(ms: number): void {
@@ -61,10 +70,13 @@ export function shareSince(sinceMs: number): number {
 
 /** Waiting work goes first. Otherwise a busy pipeline could use up every turn. */
 function onNextTurn(): void {
-  const shareMs = shareSince(turnEndMs ?? Infinity);
+  const endMs = turnEndMs ?? Infinity;
+  const lateMs = preciseMs() - endMs;
   turnEndMs = null;
+  longTurns = lateMs > LONG_TURN.ms ? longTurns + 1 : 0;
   if (waiting.size === 0) return;
-  beginTurn(Math.max(TURN_MS, shareMs));
+  const isBusy = longTurns >= LONG_TURN.inARow || lateMs >= LONG_TURN.aloneMs;
+  beginTurn(isBusy ? Math.max(TURN_MS, shareSince(endMs)) : TURN_MS);
   void serve();
 }
 
@@ -85,6 +97,28 @@ async function serve(): Promise<void> {
 async function afterMicrotasks(): Promise<void> {
   await Promise.resolve();
   await new Promise((resolve) => nextTick(resolve));
+}
+
+/** Lets callers that wake together continue in groups. For each of them, `takeTurn` would cost as much as its work. */
+export class SharedTurns {
+  readonly #callersMax: number;
+  #turn: Promise<void> | null = null;
+  #callers = 0;
+
+  constructor(callersMax: number) {
+    this.#callersMax = callersMax;
+  }
+
+  take(clock?: Clock): Promise<void> {
+    this.#callers += 1;
+    if (this.#turn !== null && this.#callers <= this.#callersMax) return this.#turn;
+    const turn = takeTurn(clock).then(() => {
+      if (this.#turn === turn) this.#turn = null;
+    });
+    this.#turn = turn;
+    this.#callers = 1;
+    return turn;
+  }
 }
 
 /** Paces a loop that may never wait. A test's clock stands still during such a loop, so it also yields after a number of rounds. */

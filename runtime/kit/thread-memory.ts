@@ -5,12 +5,13 @@ import { totalmem } from 'node:os';
 import { setTimeout } from 'node:timers';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { getEnvironmentData, resourceLimits, setEnvironmentData } from 'node:worker_threads';
-import { MemoryBudget, SWEEP_MS } from '../../core/kit/memory-budget.ts';
+import { HIGH_USE, MemoryBudget, SWEEP_MS } from '../../core/kit/memory-budget.ts';
 import { preciseMs } from './clock.ts';
 import { inEmptyContext } from './empty-context.ts';
 
 const MIB = 1 << 20;
-const MEASURE_MS = 10;
+/** A measurement reads a file. It holds for as long as a program would need to use up the room that it has found. */
+const MEASURE = { minMs: 10, maxMs: 100, bytesPerMs: 10 * MIB };
 /** Other threads, buffers and code need the rest of the process's limit. */
 const THREAD_SHARE = 0.5;
 /** A process may get fuller than a heap, which needs room to collect. */
@@ -95,6 +96,7 @@ export function limitMemory(limitMiB: number | null): void {
   if (limitMiB === null || limitMiB * MIB >= limit.bytes) return;
   limit = { of: 'memoryLimitMiB', bytes: limitMiB * MIB };
   threadBudget.limitBytes = threadBytes();
+  last = undefined;
   setEnvironmentData(SETTING, limitMiB);
 }
 
@@ -110,13 +112,16 @@ export interface MemoryUse {
   readonly limitBytes: number;
 }
 
-let last: { readonly use: MemoryUse; readonly atMs: number } | undefined;
+let last: { readonly use: MemoryUse; readonly atMs: number; readonly forMs: number } | undefined;
 
-/** At most a few milliseconds old. */
+/** At most a few milliseconds old, unless there is plenty of room. */
 export function memoryUse(): MemoryUse {
   const atMs = preciseMs();
-  if (last === undefined || Math.abs(atMs - last.atMs) >= MEASURE_MS) last = { use: measure(), atMs };
-  return last.use;
+  if (last !== undefined && Math.abs(atMs - last.atMs) < last.forMs) return last.use;
+  const use = measure();
+  const roomMs = ((HIGH_USE - use.share) * threadBytes()) / MEASURE.bytesPerMs;
+  last = { use, atMs, forMs: Math.max(MEASURE.minMs, Math.min(MEASURE.maxMs, roomMs)) };
+  return use;
 }
 
 function measure(): MemoryUse {

@@ -4,9 +4,13 @@
 export class ApiError extends Error {
   readonly code: string | null;
 
-  constructor({ error, code }: { readonly error: string; readonly code: string | null }) {
+  /** False if it comes from a proxy or from `app.page`, so that the process may have carried out the request. */
+  readonly isResponse: boolean;
+
+  constructor({ error, code }: { readonly error: string; readonly code: string | null }, { isResponse = true } = {}) {
     super(error);
     this.code = code;
+    this.isResponse = isResponse;
   }
 }
 
@@ -25,7 +29,7 @@ export class TypedJson {
   }
 }
 
-function bodyOf(params: Params): string {
+export function bodyOf(params: Params): string {
   const fields = Object.entries(params).flatMap(([name, value]) =>
     value === undefined ? [] : `"${name}":${value instanceof TypedJson ? value.text : JSON.stringify(value)}`,
   );
@@ -38,9 +42,21 @@ export async function ask<Answer>(name: string, params: Params = {}, signal?: Ab
   return await response.json();
 }
 
+/** As `ask`, for a change that counts once. @param ageMs  for a repeat: the time since the first attempt */
+export async function askOnce<Answer>(name: string, params: Params, id: string, ageMs: number | null): Promise<Answer> {
+  const headers = { 'idempotency-key': id, ...(ageMs !== null && { 'idempotency-age-ms': String(ageMs) }) };
+  return await (await post(name, params, undefined, headers)).json();
+}
+
 /** The pieces of a streamed answer, one by one. Ends with the answer, or when the signal is aborted. @throws as `ask` */
-export async function* stream<Piece>(name: string, params: Params, signal: AbortSignal): AsyncGenerator<Piece> {
+export async function* stream<Piece>(
+  name: string,
+  params: Params,
+  signal: AbortSignal,
+  onOpen?: () => void,
+): AsyncGenerator<Piece> {
   const response = await post(name, params, signal);
+  onOpen?.();
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (let chunk = await reader?.read(); chunk?.value !== undefined; chunk = await reader?.read()) {
@@ -60,17 +76,23 @@ export function urlOf(path: string): string {
   return origin + pathname + search;
 }
 
-async function post(name: string, params: Params, signal: AbortSignal | undefined): Promise<Response> {
+async function post(name: string, params: Params, signal: AbortSignal | undefined, headers = {}): Promise<Response> {
   const response = await fetch(urlOf(`api/${name}`), {
     method: 'POST',
-    headers: { 'content-type': 'application/json', 'x-requested-with': 'threadkeeper' },
+    headers: { ...headers, 'content-type': 'application/json', 'x-requested-with': 'threadkeeper' },
     body: bodyOf(params),
     ...(signal === undefined ? {} : { signal }),
   });
   if (response.ok) return response;
   // A proxy sends its own errors, in HTML.
   const problem: unknown = await response.json().catch(() => null);
-  throw new ApiError(isProblem(problem) ? problem : { error: `${NO_RESPONSE} (HTTP ${response.status})`, code: null });
+  if (isProblem(problem)) throw new ApiError(problem, { isResponse: response.status <= 500 });
+  throw new ApiError({ error: `${NO_RESPONSE} (HTTP ${response.status})`, code: null }, { isResponse: false });
+}
+
+/** `randomUUID` is missing on a page without TLS. */
+export function newId(): string {
+  return `page-${Array.from(crypto.getRandomValues(new Uint32Array(3)), (part) => part.toString(36)).join('')}`;
 }
 
 function isProblem(piece: unknown): piece is { readonly error: string; readonly code: string | null } {
@@ -106,13 +128,18 @@ export interface Acl {
   readonly perms: string;
 }
 
-export interface Znode {
-  readonly path: string;
+export interface ZnodeValue {
   readonly stat: Stat;
   readonly data: string | null;
   readonly encoding: 'utf8' | 'base64' | null;
   readonly isCut: boolean;
+}
+
+export interface Znode extends ZnodeValue {
+  readonly path: string;
   readonly acl: readonly Acl[] | null;
+  /** Why a reader's schema has refused this value. */
+  readonly problem?: string;
 }
 
 export interface Children {

@@ -6,11 +6,12 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { BackfillReport } from '#core/events/backfill/report.js';
+import { type Send, Warnings } from './action.js';
 import { ask, type Params, wordsOf } from './api.js';
-import { Check, Confirmation, Warnings } from './confirmation.js';
-import { capitalized, countText, Dialog, Field } from './widgets.js';
+import { Confirmation } from './confirmation.js';
+import { useAnswer } from './requests.js';
+import { Check, capitalized, countText, Field, Pending } from './widgets.js';
 
-const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/;
 const CANCELLED = 'The backfill is cancelled. Nothing was changed, unless it had begun its switch, which it completes.';
 
 type Run =
@@ -36,51 +37,49 @@ async function run(params: Params, { pipeline, tables }: BackfillReport): Promis
   ending.abort();
 }
 
-interface BackfillDialogProps {
+interface BackfillFormProps {
   readonly table: string;
   readonly onClose: () => void;
   /** It has begun or ended. */
   readonly onChange: () => void;
 }
 
-export function BackfillDialog({ table, onClose, onChange }: BackfillDialogProps): JSX.Element {
+export function BackfillForm({ table, onClose, onChange }: BackfillFormProps): JSX.Element {
   const [time, setTime] = useState('');
   const [skipFailed, setSkipFailed] = useState(false);
-  const from = time.trim() === '' ? undefined : { timeMs: timeOf(time.trim()) };
+  const parsed = useAnswer<number | null>('time.parse', { text: time.trim() || undefined });
+  const from = parsed.answer === null ? undefined : { timeMs: parsed.answer };
   const params = { pipeline: table, from, skipFailed };
-  const begin = async (preview: BackfillReport): Promise<void> => {
+  const begin = async (_: Send, preview: BackfillReport): Promise<void> => {
     void run(params, preview).then(onChange);
     onClose();
     onChange();
   };
   return (
-    <Dialog title={`Backfill ${table}`} onClose={onClose}>
-      <div class="previewed">
-        <p>Computes the table again from the stored events. It stays readable meanwhile, and nothing is emitted.</p>
-        <div class="form">
-          <Field label="Only windows from (optional)" placeholder="2026-05-01T00:00Z" value={time} onValue={setTime} />
-        </div>
-        <Check isOn={skipFailed} onChange={setSkipFailed} label="Skip the events and results that fail" />
-        {Number.isNaN(from?.timeMs) ? (
-          <p class="quiet">Enter a time such as 2026-05-01T00:00Z.</p>
-        ) : (
-          <Confirmation
-            label="Backfill"
-            route="pipelines.backfill"
-            params={params}
-            linesOf={(preview: BackfillReport) => consequencesOf(preview, from?.timeMs)}
-            act={begin}
-          />
-        )}
+    <div class="previewed">
+      <p>Computes the table again from the stored events. It stays readable meanwhile, and nothing is emitted.</p>
+      <div class="form">
+        <Field
+          label="Only windows from (optional)"
+          placeholder="2026-05-01T00:00Z, or 6d"
+          value={time}
+          onValue={setTime}
+        />
       </div>
-    </Dialog>
+      <Check isOn={skipFailed} onChange={setSkipFailed} label="Skip the events and results that fail" />
+      {parsed.isLoading || parsed.problem !== null ? (
+        <Pending answer={null} problem={parsed.isLoading ? null : parsed.problem} />
+      ) : (
+        <Confirmation
+          label="Backfill"
+          route="pipelines.backfill"
+          params={params}
+          linesOf={(preview: BackfillReport) => consequencesOf(preview, from?.timeMs)}
+          act={begin}
+        />
+      )}
+    </div>
   );
-}
-
-/** Takes the time that a refusal names. Without an offset it is in UTC, as on the command line. NaN if it is invalid. */
-function timeOf(text: string): number {
-  const [, day, clock = '00:00', offset = 'Z'] = ISO_TIME.exec(text) ?? [];
-  return day === undefined ? Number.NaN : Date.parse(`${day}T${clock}${offset}`);
 }
 
 function consequencesOf({ tables, steps, reads, calls }: BackfillReport, fromMs: number | undefined) {

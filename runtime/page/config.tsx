@@ -4,10 +4,11 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ConfigEntry, EntryHead } from '#runtime/app/config/live/config-entry.js';
 import type { AppliedConfig, ConfigPlan } from '#runtime/app/config/live/live-config.js';
+import { Action, Offer, type Send, Warnings } from './action.js';
 import { ask } from './api.js';
 import { useAnswer } from './requests.js';
 import type { ViewProps } from './route.js';
-import { Action, Dialog, Heading, Pending, Problem, Table, Text, TextArea, When } from './widgets.js';
+import { Button, Dialog, Heading, Pending, Problem, Table, Text, TextArea, When } from './widgets.js';
 
 interface InForce {
   readonly file: string | null;
@@ -20,13 +21,26 @@ interface InForce {
 /** The configuration to apply: new content, an earlier number, or the file as it is now. */
 type Source = Readonly<Record<string, unknown>>;
 
+const REPEAT = { everyMs: 5000 };
+
 export function ConfigView(_: ViewProps): JSX.Element {
-  const inForce = useAnswer<InForce>('config.show');
-  const history = useAnswer<readonly EntryHead[]>('config.history');
+  const inForce = useAnswer<InForce>('config.show', {}, REPEAT);
+  const history = useAnswer<readonly EntryHead[]>('config.history', {}, REPEAT);
   const [source, setSource] = useState<Source | null>(null);
   const [draft, setDraft] = useState<string | null>(null);
+  /** The sections that the draft began with. */
+  const [base, setBase] = useState('');
   const { answer } = inForce;
   const said = JSON.stringify(answer?.said, null, 2);
+  const edit = (): void => {
+    setBase(said);
+    setDraft(said);
+  };
+  const plan = async (): Promise<void> => {
+    if (JSON.stringify((await ask<InForce>('config.show')).said, null, 2) !== base)
+      throw new Error('The configuration has changed since you began to edit it. Cancel, and edit the new one.');
+    setSource({ content: JSON.parse(draft ?? '') });
+  };
   const applied = (): void => {
     setSource(null);
     setDraft(null);
@@ -46,23 +60,30 @@ export function ConfigView(_: ViewProps): JSX.Element {
           ) : (
             <TextArea label="Sections" value={draft} onValue={setDraft} />
           )}
-          <p>
-            {answer.hidden.length === 0 && draft === null && (
-              <button type="button" onClick={() => setDraft(said)}>
-                Edit
-              </button>
-            )}{' '}
-            {draft !== null && (
-              <Action kind="main" act={async () => setSource({ content: JSON.parse(draft) })}>
-                Plan the change
-              </Action>
-            )}{' '}
-            {answer.file !== null && (
-              <button type="button" onClick={() => setSource({})}>
-                Apply the file again
-              </button>
-            )}
-          </p>
+          <Offer>
+            <div class="actions">
+              {answer.hidden.length === 0 && draft === null && (
+                <button type="button" onClick={edit}>
+                  Edit
+                </button>
+              )}
+              {draft !== null && (
+                <>
+                  <Button kind="main" run={plan}>
+                    Plan the change
+                  </Button>
+                  <button type="button" onClick={() => setDraft(null)}>
+                    Cancel
+                  </button>
+                </>
+              )}
+              {answer.file !== null && (
+                <button type="button" onClick={() => setSource({})}>
+                  Apply the file again
+                </button>
+              )}
+            </div>
+          </Offer>
         </>
       )}
       <h2>History</h2>
@@ -80,31 +101,33 @@ export function ConfigView(_: ViewProps): JSX.Element {
 
 function History({ entries, onBack }: { entries: readonly EntryHead[]; onBack: (to: number) => void }): JSX.Element {
   const [shown, setShown] = useState<number | null>(null);
-  const last = Math.max(0, ...entries.map(({ number }) => number));
+  const sorted = entries.toSorted((a, b) => b.number - a.number);
+  const last = sorted[0]?.number;
   return (
     <>
       <Table
         caption="Configurations that were applied"
         heads={['Version', 'Time', 'By', 'Comment', 'Actions']}
         numbers={[0]}
-        rows={entries
-          .toSorted((a, b) => b.number - a.number)
-          .map(({ number, time, author, comment }) => [
-            number,
-            <When key="time" ms={Date.parse(time)} />,
-            author,
-            comment,
-            <span key="actions">
-              <button type="button" onClick={() => setShown(number)}>
-                Show<span class="hidden"> version {number}</span>
-              </button>{' '}
-              {number !== last && (
+        keys={sorted.map(({ number }) => String(number))}
+        rows={sorted.map(({ number, time, author, comment }) => [
+          number,
+          <When key="time" ms={Date.parse(time)} />,
+          author,
+          comment,
+          <span key="actions">
+            <button type="button" onClick={() => setShown(number)}>
+              Show<span class="hidden"> version {number}</span>
+            </button>{' '}
+            {number !== last && (
+              <Offer>
                 <button type="button" onClick={() => onBack(number)}>
                   Roll back<span class="hidden"> to version {number}</span>
                 </button>
-              )}
-            </span>,
-          ])}
+              </Offer>
+            )}
+          </span>,
+        ])}
       />
       {shown !== null && (
         <Dialog title={`Configuration ${shown}`} onClose={() => setShown(null)}>
@@ -118,32 +141,34 @@ function History({ entries, onBack }: { entries: readonly EntryHead[]; onBack: (
 function Entry({ number, before }: { readonly number: number; readonly before: number | null }): JSX.Element {
   const entry = useAnswer<ConfigEntry>('config.entry', { number });
   const earlier = useAnswer<ConfigEntry>('config.entry', { number: before ?? number });
-  const textOf = ({ answer }: typeof entry): readonly string[] =>
-    JSON.stringify(answer?.config ?? {}, null, 2).split('\n');
   if (entry.answer === null || earlier.answer === null) return <Problem text={entry.problem ?? earlier.problem} />;
-  const known = new Set(textOf(earlier));
-  const present = new Set(textOf(entry));
-  const gone = textOf(earlier).filter((line) => !present.has(line));
+  const [old, now] = [settingsOf(earlier.answer.config), settingsOf(entry.answer.config)];
+  const changed = [...new Set([...old.keys(), ...now.keys()])].filter((path) => old.get(path) !== now.get(path));
   return (
     <>
       {before !== null && (
         <>
           <h3>Changes since version {before}</h3>
           <pre class="difference">
-            {gone.map((line) => (
-              <del key={line}>{`- ${line}\n`}</del>
-            ))}
-            {textOf(entry)
-              .filter((line) => !known.has(line))
-              .map((line) => (
-                <ins key={line}>{`+ ${line}\n`}</ins>
-              ))}
+            {changed.map((path) => [
+              old.has(path) && <del key={`-${path}`}>{`- ${path}: ${old.get(path)}\n`}</del>,
+              now.has(path) && <ins key={`+${path}`}>{`+ ${path}: ${now.get(path)}\n`}</ins>,
+            ])}
           </pre>
         </>
       )}
-      <Text label="Configuration" text={textOf(entry).join('\n')} />
+      <Text label="Configuration" text={JSON.stringify(entry.answer.config, null, 2)} />
     </>
   );
+}
+
+/** Each setting as JSON, by a path such as `pipelines.mail.handler.concurrency`. A pipeline goes by its name, which an insertion does not change. */
+function settingsOf(value: unknown, path = '', found = new Map<string, string>()): ReadonlyMap<string, string> {
+  const members = typeof value === 'object' && value !== null ? Object.entries(value) : [];
+  if (members.length === 0 && path !== '') found.set(path, JSON.stringify(value));
+  for (const [name, member] of members)
+    settingsOf(member, path === '' ? name : `${path}.${(path === 'pipelines' && member?.name) || name}`, found);
+  return found;
 }
 
 /** Shows the plan, and applies it once confirmed, unless the configuration has changed meanwhile. */
@@ -151,8 +176,8 @@ function Planned({ source, onApplied }: { readonly source: Source; readonly onAp
   const { answer, problem } = useAnswer<ConfigPlan>('config.plan', source);
   if (answer === null) return problem === null ? <p>Planning…</p> : <Problem text={problem} />;
   const { steps, refusals, restart, number, warnings = [] } = answer;
-  const apply = async (): Promise<void> => {
-    await ask<AppliedConfig>('config.apply', { ...source, expected: number, comment: 'from the page' });
+  const apply = async (send: Send): Promise<void> => {
+    await send<AppliedConfig>('config.apply', { ...source, expected: number, comment: 'from the page' });
     onApplied();
   };
   return (
@@ -166,11 +191,9 @@ function Planned({ source, onApplied }: { readonly source: Source; readonly onAp
           <li key={JSON.stringify(step)}>{wordsFor(step)}</li>
         ))}
       </ul>
-      {warnings.map((text) => (
-        <p key={text} class="warning">
-          {text}
-        </p>
-      ))}
+      <div class="consequence">
+        <Warnings texts={warnings} />
+      </div>
       {restart.length > 0 && <p class="warning">Needs a restart: {restart.join(', ')}</p>}
       {steps.length > 0 && refusals.length === 0 && (
         <Action kind="main" act={apply}>

@@ -1,9 +1,10 @@
 /** The end of a form whose request has a dry run. You can only confirm the request whose consequences you see. */
 
 import type { JSX } from 'preact';
+import { Action, type Send, Warnings } from './action.js';
 import type { Params } from './api.js';
 import { useAnswer, useSettled } from './requests.js';
-import { Action, capitalized, Loading, Problem } from './widgets.js';
+import { Loading, Problem } from './widgets.js';
 
 interface ConfirmationProps<Report> {
   readonly label: string;
@@ -11,7 +12,7 @@ interface ConfirmationProps<Report> {
   readonly params: Params;
   /** It leaves out the lines that are not strings. */
   readonly linesOf: (preview: Report) => readonly (string | false | undefined)[];
-  readonly act: (preview: Report) => Promise<unknown>;
+  readonly act: (send: Send, preview: Report) => Promise<unknown>;
 }
 
 export function Confirmation<Report extends { readonly warnings: readonly string[] }>(
@@ -34,36 +35,9 @@ export function Confirmation<Report extends { readonly warnings: readonly string
           </>
         )}
       </div>
-      <Action kind="danger" disabled={report === null} act={async () => report && (await act(report))}>
+      <Action kind="danger" disabled={report === null} act={async (send) => report && (await act(send, report))}>
         {label}
       </Action>
     </>
-  );
-}
-
-export function Warnings({ texts }: { readonly texts: readonly string[] }): JSX.Element {
-  return (
-    <>
-      {texts.map((text) => (
-        <p key={text} class="notice warn">
-          {capitalized(text)}.
-        </p>
-      ))}
-    </>
-  );
-}
-
-interface CheckProps {
-  readonly label: string;
-  readonly isOn: boolean;
-  readonly onChange: (isOn: boolean) => void;
-}
-
-export function Check({ label, isOn, onChange }: CheckProps): JSX.Element {
-  return (
-    <label class="check">
-      <input type="checkbox" checked={isOn} onChange={({ currentTarget }) => onChange(currentTarget.checked)} />
-      {label}
-    </label>
   );
 }

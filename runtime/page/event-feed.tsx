@@ -3,6 +3,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ShownRecord } from '#core/events/envelope/shown-record.js';
 import { ask, type Params, stream, wordsOf } from './api.js';
+import { whileShown } from './requests.js';
 
 /** An event of a topic that is not in the event log has only `event`. */
 export interface Row {
@@ -30,6 +31,7 @@ const PAGE = 50;
 const ROWS_MAX = 500;
 /** A search continues by itself until it has a page or has examined this many events. */
 const EXAMINED_MAX = 200_000;
+const NOT_LIVE = 'Not live';
 const NOTHING: Feed = { rows: [], problems: [], examined: 0, next: null, isBusy: false };
 
 interface FeedOptions {
@@ -60,10 +62,13 @@ export function useFeed({ query, before, isLive, refreshes }: FeedOptions): Feed
     const own = new AbortController();
     loading.current = own;
     load(async (update, signal) => {
-      do {
-        if (before !== null) await search({ query, before, from: NOTHING }, update, signal);
-        if (isLive) await follow(query, update, signal);
-      } while (isLive && !signal.aborted);
+      const read = async (shown: AbortSignal): Promise<void> => {
+        if (before !== null) await search({ query, before, from: NOTHING }, update, shown);
+        if (isLive) await follow(query, update, shown);
+      };
+      const onProblem = (text: string): void =>
+        update((last) => ({ ...last, problems: [`${NOT_LIVE}: ${text}. The page keeps trying.`], isBusy: false }));
+      await (isLive ? whileShown(signal, read, onProblem) : read(signal));
     });
     return () => own.abort();
   }, [key, isLive, refreshes]);
@@ -99,25 +104,36 @@ async function search(
   } while (feed.isBusy);
 }
 
-/** Puts new events on top, a few times per second. Resolves a second after the connection has ended. */
+/** Puts new events on top, a few times per second. Resolves when the connection ends. */
 async function follow(query: Params, update: Update, signal: AbortSignal): Promise<void> {
   let arrived: Row[] = [];
-  const timer = setInterval(() => {
+  const show = (): void => {
     const fresh = arrived.reverse();
     arrived = [];
     if (fresh.length > 0) update((last) => ({ ...last, rows: [...fresh, ...last.rows].slice(0, ROWS_MAX) }));
-  }, 250);
+  };
+  const timer = setInterval(show, 250);
+  let isOpen = false;
+  const onOpen = (): void => {
+    isOpen = true;
+    update((last) => ({ ...last, problems: last.problems.filter((text) => !text.startsWith(NOT_LIVE)) }));
+  };
   try {
     const params = { ...query, from: 'end', follow: true };
-    for await (const piece of stream<Row | { type: 'problem'; problem: string }>('events.tail', params, signal)) {
+    for await (const piece of stream<Row | { type: 'problem'; problem: string }>(
+      'events.tail',
+      params,
+      signal,
+      onOpen,
+    )) {
       if (piece.type === 'problem') update((last) => ({ ...last, problems: [piece.problem] }));
       else if (arrived.push(piece) > 2 * ROWS_MAX) arrived = arrived.slice(-ROWS_MAX);
     }
   } catch (error) {
     // A proxy ends connections that stay quiet for long.
-    if (!(error instanceof TypeError)) throw error;
+    if (!(isOpen && error instanceof TypeError)) throw error;
   } finally {
-    await new Promise((resolve) => setTimeout(resolve, 1000));
     clearInterval(timer);
+    show();
   }
 }

@@ -6,7 +6,7 @@ import type { ShownBytes } from '#core/events/envelope/shown-record.js';
 import { type Feed, type Row, useFeed } from './event-feed.js';
 import { KeyLink } from './key-search.js';
 import { useAnswer, useSettled } from './requests.js';
-import type { Route } from './route.js';
+import { type Route, useAddress } from './route.js';
 import {
   Badge,
   countText,
@@ -30,56 +30,56 @@ interface EventsProps {
   readonly topic: string;
   /** Null: the topic is not in the event log. */
   readonly partitions: number | null;
-  /** The initial search: `search`, `field`, `partition` and `offset`. */
-  readonly params: Route['params'];
   /** Grows when the user publishes. */
   readonly published: number;
 }
 
-function initialForm(params: Route['params'], isLogged: boolean) {
-  return {
-    text: params.search ?? '',
-    field: Object.entries(FIELDS).find(([name]) => name === params.field)?.[1] ?? FIELDS.all,
-    partition: (isLogged ? params.partition : undefined) ?? 'All',
-    start: isLogged && params.offset !== undefined ? 'Offset' : 'Newest',
-    offset: params.offset ?? '',
-    time: '',
-  };
+/** A field of the search, which the address keeps. */
+function useField(name: string, otherwise = '') {
+  const [value, set] = useAddress(name);
+  return { value: value || otherwise, onValue: (text: string) => set(text === otherwise ? '' : text) };
 }
 
-export function Events({ topic, partitions, params, published }: EventsProps): JSX.Element {
+export function Events({ topic, partitions, published }: EventsProps): JSX.Element {
   const isLogged = partitions !== null;
-  const [form, setForm] = useState(initialForm(params, isLogged));
+  const [text, field, partition] = [useField('search'), useField('field', 'all'), useField('partition', 'All')];
+  const [offset, time] = [useField('offset'), useField('time')];
+  // A link to an event names only its offset.
+  const start = useField('start');
+  const startsAt = isLogged ? start.value || (offset.value === '' ? 'Newest' : 'Offset') : 'Newest';
+  const setOffset = (value: string): void => {
+    start.onValue('Offset');
+    offset.onValue(value);
+  };
   const [isLive, setLive] = useState(!isLogged);
   const [refreshes, setRefreshes] = useState(0);
-  const bind = (name: keyof typeof form) => ({
-    value: form[name],
-    onValue: (value: string) => setForm((last) => ({ ...last, [name]: value })),
-  });
+  const [fieldName, fieldLabel] = Object.entries(FIELDS).find(([name]) => name === field.value) ?? ['all', FIELDS.all];
+  const setField = (label: string): void =>
+    field.onValue(Object.entries(FIELDS).find(([, one]) => one === label)?.[0] ?? '');
   const query = {
     topic,
-    text: useSettled(form.text) || null,
-    field: Object.entries(FIELDS).find(([, label]) => label === form.field)?.[0],
-    partition: form.partition === 'All' ? null : Number(form.partition),
+    text: useSettled(text.value) || null,
+    field: fieldName,
+    partition: isLogged && partition.value !== 'All' ? Number(partition.value) : null,
   };
-  const before = isLogged ? beforeOf(form) : null;
+  const before = isLogged ? beforeOf({ start: startsAt, offset: offset.value, time: time.value }) : null;
   const canFollow = before === null || before === 'end';
   const feed = useFeed({ query, before, isLive: isLive && canFollow, refreshes: isLogged ? refreshes + published : 0 });
   return (
     <>
       <div class="form toolbar">
-        <Field label="Search" type="search" placeholder="ID, type, key or content" {...bind('text')} />
-        <Field label="In" list={Object.values(FIELDS)} {...bind('field')} />
+        <Field label="Search" type="search" placeholder="ID, type, key or content" {...text} />
+        <Field label="In" list={Object.values(FIELDS)} value={fieldLabel} onValue={setField} />
         {isLogged && partitions > 1 && (
           <Field
             label="Partition"
             list={['All', ...Array.from({ length: partitions }, (_, at) => `${at}`)]}
-            {...bind('partition')}
+            {...partition}
           />
         )}
-        {isLogged && <Field label="Start at" list={STARTS} {...bind('start')} />}
-        {form.start === 'Offset' && <Field label="Offset" type="number" {...bind('offset')} />}
-        {form.start === 'Time' && <Field label="Time" type="datetime-local" {...bind('time')} />}
+        {isLogged && <Field label="Start at" list={STARTS} {...start} value={startsAt} />}
+        {startsAt === 'Offset' && <Field label="Offset" type="number" {...offset} onValue={setOffset} />}
+        {startsAt === 'Time' && <Field label="Time" type="datetime-local" {...time} />}
         <button type="button" aria-pressed={isLive && canFollow} disabled={!canFollow} onClick={() => setLive(!isLive)}>
           Live
         </button>
@@ -117,7 +117,7 @@ export function Events({ topic, partitions, params, published }: EventsProps): J
 }
 
 /** The event that a link names, in a topic on Kafka. */
-export function LinkedEvent({ topic, params }: Pick<EventsProps, 'topic' | 'params'>): JSX.Element {
+export function LinkedEvent({ topic, params }: { topic: string; params: Route['params'] }): JSX.Element {
   const [partition, offset] = [params.partition, params.offset].map((text) =>
     text === undefined ? null : Number(text),
   );

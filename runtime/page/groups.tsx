@@ -5,11 +5,10 @@ import { useState } from 'preact/hooks';
 import type { LagReport } from '#runtime/app/api/requests/event-requests.js';
 import type { GroupMembers } from '#runtime/events/topics/admin/group-members.js';
 import type { GroupSummary } from '#runtime/events/topics/admin/summaries.js';
-import { ask } from './api.js';
-import { Check } from './confirmation.js';
+import { Action, Opener, type Send } from './action.js';
 import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
-import { Action, Badge, Count, Dialog, Field, Heading, Pending, Table } from './widgets.js';
+import { Badge, Check, Count, Field, Heading, Pending, Table } from './widgets.js';
 
 export function GroupsView({ params }: ViewProps): JSX.Element {
   const { topic, group } = params;
@@ -58,22 +57,17 @@ const PLACES = ['the start', 'the end', 'an offset', 'a time'] as const;
 function Group({ topic, group }: { readonly topic: string; readonly group: string }): JSX.Element {
   const { answer, problem, again } = useAnswer<readonly GroupSummary[]>('events.groups', { topic }, { everyMs: 5000 });
   const { answer: membership } = useAnswer<GroupMembers>('events.members', { group }, { everyMs: 5000 });
-  const [isOpen, setOpen] = useState(false);
   const found = answer?.find((one) => one.group === group);
   const badge = membership !== null && (
     <Badge tone={membership.state === 'Stable' ? 'good' : 'quiet'}>{membership.state}</Badge>
   );
-  const onReset = (): void => {
-    setOpen(false);
-    again();
-  };
   return (
     <>
       <Heading title={group} parent={{ title: 'Consumer groups', href: linkTo('groups') }} badge={badge}>
         {found !== undefined && (
-          <button type="button" class="danger" onClick={() => setOpen(true)}>
-            Reset offsets
-          </button>
+          <Opener label="Reset offsets" title={`Reset ${group}`} look="danger" onClose={again}>
+            {(close) => <Reset topic={topic} group={group} onDone={close} />}
+          </Opener>
         )}
       </Heading>
       <p class="subtitle">
@@ -94,11 +88,6 @@ function Group({ topic, group }: { readonly topic: string; readonly group: strin
             <Count key="lag" value={lag} />,
           ])}
         />
-      )}
-      {isOpen && (
-        <Dialog title={`Reset ${group}`} onClose={() => setOpen(false)}>
-          <Reset topic={topic} group={group} onDone={onReset} />
-        </Dialog>
       )}
     </>
   );
@@ -129,8 +118,8 @@ function Reset({ topic, group, onDone }: { topic: string; group: string; onDone:
   const [keepState, setKeepState] = useState(false);
   const { answer: lags } = useAnswer<readonly LagReport[]>('events.lag', {});
   const isPipeline = lags?.some((one) => one.isPipeline && one.group === group && one.topic === topic) === true;
-  const reset = async (): Promise<void> => {
-    await ask('events.seek', { topic, group, to: placeOf(to, where), keepState });
+  const reset = async (send: Send): Promise<void> => {
+    await send('events.seek', { topic, group, to: placeOf(to, where), keepState });
     onDone();
   };
   return (
@@ -146,7 +135,7 @@ function Reset({ topic, group, onDone }: { topic: string; group: string; onDone:
           label="Go back even if the pipeline's state then counts events twice (--keep-state)"
         />
       )}
-      <Action kind="danger" act={reset}>
+      <Action kind="danger" act={reset} disabled={where === '' && (to === 'an offset' || to === 'a time')}>
         Reset
       </Action>
     </>

@@ -106,8 +106,8 @@ export function Advice({ text }: { readonly text: string }): JSX.Element {
 }
 
 function FindingItem(finding: LinkedFinding & { readonly hasLinks: boolean }): JSX.Element {
-  const { code, level, label, detail, advice, pipeline, tab, phase, hasLinks } = finding;
-  const view = linkTo('pipelines', { name: pipeline, tab });
+  const { code, level, label, detail, advice, pipeline, tab, phase, table, hasLinks } = finding;
+  const view = linkTo('pipelines', { name: pipeline, tab, table });
   return (
     <li class={level}>
       <Icon name={level} />

@@ -3,18 +3,23 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
-import { BackfillDialog, BackfillStatus, isBackfilling } from './backfill.js';
+import { Opener } from './action.js';
+import { BackfillForm, BackfillStatus, isBackfilling } from './backfill.js';
 import { WindowsChart } from './chart.js';
-import { columnsOf, fieldsOfValue, Values } from './kept-values.js';
+import { CsvExport } from './kept-export.js';
+import { columnsOf, fieldsOfValue, isRecord, type Order, Values } from './kept-values.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
-import { useSettled } from './requests.js';
-import { linkTo, type ViewProps } from './route.js';
+import { useAnswer, useSettled } from './requests.js';
+import { linkTo, useAddress, type ViewProps } from './route.js';
 import { tableNameOf } from './table-links.js';
-import { boundText, countText, Field, Instant, Pending } from './widgets.js';
+import { Badge, boundText, countText, Field, Instant, Pending } from './widgets.js';
 
 const KEYS_SHOWN = 10;
 const WINDOWS_SHOWN = 100;
+const REFRESH_MS = 1000;
+/** A sorted page reads all keys, so a large table refreshes less often. */
+const SORTED_KEYS_PER_MS = 50;
 
 type Params = ViewProps['params'];
 
@@ -24,8 +29,7 @@ interface KeptTablesProps extends Pick<ViewProps, 'params' | 'refresh'> {
 
 export function KeptTables({ pipeline, params, refresh }: KeptTablesProps): JSX.Element | null {
   const { name, tables = [], notices = [] } = pipeline;
-  const [isFormOpen, setFormOpen] = useState(false);
-  const [typed, setTyped] = useState('');
+  const [typed, setTyped] = useAddress('prefix');
   const prefix = useSettled(typed);
   const chosen = tables.find((one) => one.name === params.table) ?? tables.find((one) => one.name === '') ?? tables[0];
   if (chosen === undefined) return null;
@@ -33,31 +37,44 @@ export function KeptTables({ pipeline, params, refresh }: KeptTablesProps): JSX.
   // A definition has one backfill at a time.
   const isBusy = isBackfilling(name) || notices.some(({ code }) => code === 'backfilling');
   return (
+    <section class="kept" aria-label="Live tables">
+      <header>
+        <h2>{tables.length === 1 ? 'Live table' : 'Live tables'}</h2>
+        <ul class="tabs" aria-label="Tables">
+          {tables.map((one) => (
+            <li key={one.name}>
+              <a
+                href={linkTo('pipelines', { ...params, prefix, table: one.name })}
+                aria-current={one === chosen || undefined}
+              >
+                {one.name || name}
+              </a>
+            </li>
+          ))}
+        </ul>
+        <Field label="Key begins with" type="search" value={typed} onValue={setTyped} />
+        <Opener label="Backfill" title={`Backfill ${table}`} disabled={isBusy}>
+          {(close) => <BackfillForm table={table} onClose={close} onChange={refresh} />}
+        </Opener>
+      </header>
+      <BackfillStatus pipeline={name} />
+      <LiveTable key={table} table={table} hasHistory={chosen.hasHistory} prefix={prefix} params={params} />
+    </section>
+  );
+}
+
+interface Marked {
+  readonly partial?: true | undefined;
+}
+
+function withMark(head: JSX.Element, { partial }: Marked): JSX.Element {
+  if (!partial) return head;
+  return (
     <>
-      <section class="kept" aria-label="Live tables">
-        <header>
-          <h2>{tables.length === 1 ? 'Live table' : 'Live tables'}</h2>
-          <ul class="tabs" aria-label="Tables">
-            {tables.map((one) => (
-              <li key={one.name}>
-                <a
-                  href={linkTo('pipelines', { ...params, table: one.name })}
-                  aria-current={one === chosen || undefined}
-                >
-                  {one.name || name}
-                </a>
-              </li>
-            ))}
-          </ul>
-          <Field label="Key begins with" type="search" value={typed} onValue={setTyped} />
-          <button type="button" disabled={isBusy} onClick={() => setFormOpen(true)}>
-            Backfill
-          </button>
-        </header>
-        <BackfillStatus pipeline={name} />
-        <LiveTable key={table} table={table} hasHistory={chosen.hasHistory} prefix={prefix} params={params} />
-      </section>
-      {isFormOpen && <BackfillDialog table={table} onClose={() => setFormOpen(false)} onChange={refresh} />}
+      {head}{' '}
+      <span title="This value may lack events. A backfill makes it whole.">
+        <Badge tone="warn">partial</Badge>
+      </span>
     </>
   );
 }
@@ -70,28 +87,53 @@ interface LiveTableProps {
 }
 
 function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.Element {
-  const { items, isFirst, problem, pager } = usePages<{ readonly key: string; readonly state?: unknown }>(
+  const [order, setOrder] = useState<Order & { readonly orderBy?: string | true }>({ field: null, reverse: false });
+  const { orderBy, reverse } = order;
+  const keys = useAnswer<number>('keys.count', { pipeline: table }, { everyMs: REFRESH_MS }).answer;
+  const everyMs = Math.max(REFRESH_MS, orderBy === undefined ? 0 : (keys ?? 0) / SORTED_KEYS_PER_MS);
+  const { items, isFirst, problem, pager } = usePages<Marked & { readonly key: string; readonly state?: unknown }>(
     'keys.states',
-    { pipeline: table, prefix, limit: KEYS_SHOWN },
-    { everyMs: 1000 },
+    { pipeline: table, prefix, limit: KEYS_SHOWN, orderBy, reverse },
+    { everyMs },
   );
+  const onOrder = (next: Order): void => {
+    const isWholeValue = next.field === 'value' && items?.some(({ state }) => !isRecord(state));
+    setOrder(next.field === null ? next : { ...next, orderBy: isWholeValue || next.field });
+  };
   const charted = params.key ?? items?.[0]?.key;
   const headOf = (key: string) =>
     hasHistory ? (
-      <a href={linkTo('pipelines', { ...params, key })} aria-current={key === charted || undefined}>
+      <a href={linkTo('pipelines', { ...params, prefix, key })} aria-current={key === charted || undefined}>
         {key}
       </a>
     ) : (
       <KeyLink name={key} />
     );
-  const rows = items?.map(({ key, state }) => ({ id: key, head: headOf(key), fields: fieldsOfValue(key, state) }));
+  const rows = items?.map(({ key, state, partial }) => ({
+    id: key,
+    head: withMark(headOf(key), { partial }),
+    fields: fieldsOfValue(key, state),
+  }));
   const empty = prefix === '' ? 'No key has a value.' : 'No key begins with this.';
   return (
     <>
       <Pending answer={items} problem={problem} />
       {rows !== undefined && (
-        <Values caption={table} head="Key" rows={rows} empty={isFirst ? empty : 'No more keys.'} />
+        <Values
+          caption={table}
+          head="Key"
+          rows={rows}
+          empty={isFirst ? empty : 'No more keys.'}
+          sorted={{ order, onOrder }}
+        />
       )}
+      <div class="actions pager">
+        <small>
+          {keys !== null && countText(keys, 'key')}
+          {keys !== null && prefix !== '' && ' in all'}
+        </small>
+        <CsvExport table={table} prefix={prefix} />
+      </div>
       {pager}
       {hasHistory && charted !== undefined && <KeyHistory key={charted} table={table} name={charted} />}
     </>
@@ -100,16 +142,18 @@ function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.E
 
 function KeyHistory({ table, name: key }: { readonly table: string; readonly name: string }): JSX.Element {
   const request = { pipeline: table, key, limit: WINDOWS_SHOWN, reverse: true };
-  const { items, isFirst, problem, pager } = usePages<{ readonly name: string; readonly value: unknown }>(
+  const { items, isFirst, problem, pager } = usePages<Marked & { readonly name: string; readonly value: unknown }>(
     'keys.history',
     request,
   );
   const [wantsList, setWantsList] = useState(false);
-  const rows = (items ?? []).map(({ name, value }) => {
+  const rows = (items ?? []).map(({ name, value, partial }) => {
     const [startMs = 0] = name.split('/').map(Date.parse);
-    return { id: name, startMs, head: <Instant ms={startMs} textOf={boundText} />, fields: fieldsOfValue(key, value) };
+    const head = withMark(<Instant ms={startMs} textOf={boundText} />, { partial });
+    return { id: name, startMs, head, fields: fieldsOfValue(key, value) };
   });
   const charted = columnsOf(rows).numeric.filter((field) => field !== 'revision');
+  const partials = items?.filter(({ partial }) => partial).length ?? 0;
   const windows = [...rows].reverse();
   const valuesOf = (field: string) =>
     windows.map(({ fields }) => fields.get(field)).map((value) => (typeof value === 'number' ? value : null));
@@ -117,7 +161,8 @@ function KeyHistory({ table, name: key }: { readonly table: string; readonly nam
     <section aria-label="History">
       <header>
         <h3>
-          History of <KeyLink name={key} /> {items !== null && <small>{countText(rows.length, 'window')}</small>}
+          History of <KeyLink name={key} /> {items !== null && <small>{countText(rows.length, 'window')}</small>}{' '}
+          {partials > 0 && <Badge tone="warn">{partials} partial</Badge>}
         </h3>
         {charted.length > 0 && (
           <button type="button" class="link" aria-expanded={wantsList} onClick={() => setWantsList(!wantsList)}>

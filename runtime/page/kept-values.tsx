@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { boundText, Instant, numberText, Table } from './widgets.js';
+import { boundText, Instant, type Sorting, Table } from './widgets.js';
 
 const COLUMNS_MAX = 24;
 const PLACES_SHOWN = 3;
@@ -45,10 +45,28 @@ interface ValuesProps {
   readonly head: string;
   readonly rows: readonly ValueRow[];
   readonly empty: string;
+  /** Makes the heads buttons. The caller sorts the rows. */
+  readonly sorted?: { readonly order: Order; readonly onOrder: (order: Order) => void };
 }
 
-export function Values({ caption, head, rows, empty }: ValuesProps): JSX.Element {
+export interface Order {
+  /** Null for the first column. */
+  readonly field: string | null;
+  readonly reverse: boolean;
+}
+
+export function Values({ caption, head, rows, empty, sorted }: ValuesProps): JSX.Element {
   const { names, numeric, omitted } = columnsOf(rows);
+  const fields = [null, ...names];
+  const sorting: Sorting | undefined = sorted && {
+    column: fields.indexOf(sorted.order.field),
+    order: sorted.order.reverse ? 'descending' : 'ascending',
+    onColumn(column) {
+      const field = fields[column] ?? null;
+      const beginsWithLargest = field !== null && numeric.includes(field);
+      sorted.onOrder({ field, reverse: field === sorted.order.field ? !sorted.order.reverse : beginsWithLargest });
+    },
+  };
   return (
     <>
       <Table
@@ -58,6 +76,7 @@ export function Values({ caption, head, rows, empty }: ValuesProps): JSX.Element
         keys={rows.map(({ id }) => id)}
         rows={rows.map((row) => [row.head, ...names.map((name) => cellOf(row.fields.get(name)))])}
         empty={empty}
+        {...(sorting && { sorting })}
       />
       {omitted > 0 && <p class="quiet">Only the first {COLUMNS_MAX} fields are shown. A key's screen has all.</p>}
     </>
@@ -66,7 +85,7 @@ export function Values({ caption, head, rows, empty }: ValuesProps): JSX.Element
 
 function cellOf(value: unknown): ComponentChildren {
   if (value === undefined || value === null) return <span class="quiet">–</span>;
-  if (typeof value === 'number') return <span title={String(value)}>{numberText(value)}</span>;
+  if (typeof value === 'number') return String(value);
   if (isRanking(value)) return <Ranking places={value} />;
   const ms = typeof value === 'string' && ISO_TIME.test(value) ? Date.parse(value) : Number.NaN;
   return Number.isNaN(ms) ? <Cut value={value} /> : <Instant ms={ms} textOf={boundText} />;
@@ -95,7 +114,7 @@ function Ranking({ places }: { readonly places: readonly Place[] }): JSX.Element
       <ol>
         {(isOpen ? places : places.slice(0, PLACES_SHOWN)).map(({ value, total }, at) => (
           <li key={at} style={{ '--share': `${(100 * total) / most}%` }}>
-            <Cut value={value} /> {numberText(total)}
+            <Cut value={value} /> {total}
           </li>
         ))}
       </ol>
@@ -114,6 +133,6 @@ function isRanking(value: unknown): value is readonly Place[] {
   return Array.isArray(value) && value.length > 0 && value.every(isPlace);
 }
 
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

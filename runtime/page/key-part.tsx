@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import type { KeyPart } from '#runtime/app/api/requests/key-requests.js';
-import { ask } from './api.js';
+import { Repair, type Send } from './action.js';
 import { Icon } from './icons.js';
 import { Entries } from './key-entries.js';
 import { EditState } from './key-repairs.js';
@@ -13,7 +13,7 @@ import { linkTo } from './route.js';
 import { RunActions } from './run-actions.js';
 import { RunLog } from './run-log.js';
 import { isRun } from './run-step.js';
-import { distanceText, Repair, timeText } from './widgets.js';
+import { distanceText, timeText } from './widgets.js';
 
 interface PartProps {
   readonly name: string;
@@ -79,11 +79,11 @@ export function Part({
 }
 
 function Timers({ name: key, part: { pipeline, timers } }: PartProps): JSX.Element {
-  const setTimer = (name: string, setting: unknown) => () =>
-    ask('pipelines.setState', { pipeline, key, timers: { [name]: setting } });
+  const end = (name: string, atMs: number, by: string) => (send: Send) =>
+    send('keys.endTimer', { pipeline, key, name, atMs, by });
   return (
     <ul class="list timers" aria-label={`Timers in ${pipeline}`}>
-      {timers.map(({ name, atMs, data }) => (
+      {timers.map(({ name, atMs }) => (
         <li key={name}>
           <Icon name="schedules" />
           <p>
@@ -91,10 +91,10 @@ function Timers({ name: key, part: { pipeline, timers } }: PartProps): JSX.Eleme
             <small title={timeText(atMs)}>due {distanceText(atMs)}</small>
           </p>
           <div class="actions">
-            <Repair label="Fire now" act={setTimer(name, { afterMs: 0, data })}>
+            <Repair label="Fire now" act={end(name, atMs, 'fire')}>
               Timer {name} fires now instead of {distanceText(atMs)}.
             </Repair>
-            <Repair label="Cancel timer" kind="danger" act={setTimer(name, null)}>
+            <Repair label="Cancel timer" kind="danger" act={end(name, atMs, 'cancel')}>
               Timer {name} will not fire.
             </Repair>
           </div>

@@ -3,68 +3,89 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EraseResult } from '#core/events/erase/erase-plan.js';
-import { ask, type Params, TypedJson } from './api.js';
+import { Action, Opener, type Send } from './action.js';
+import { type Params, TypedJson } from './api.js';
 import { useAnswer } from './requests.js';
-import { countText, Loading, Problem, Repair, TextArea } from './widgets.js';
+import { countText, Loading, Problem, TextArea } from './widgets.js';
 
-export function EditState({
-  pipeline,
-  name: key,
-  state,
-}: {
-  pipeline: string;
-  name: string;
-  state: unknown;
-}): JSX.Element {
-  // The state as it was when the dialog opened, so that a change since then is not overwritten.
-  const [ifState, setIfState] = useState<unknown>(null);
-  const [draft, setDraft] = useState('');
-  const open = (): void => {
-    setIfState(state ?? null);
-    setDraft(JSON.stringify(state ?? null, null, 2));
-  };
-  const save = async () => await ask('pipelines.setState', { pipeline, key, state: new TypedJson(draft), ifState });
+interface StateProps {
+  readonly pipeline: string;
+  readonly name: string;
+  readonly state: unknown;
+}
+
+export function EditState(props: StateProps): JSX.Element {
   return (
-    <Repair label="Edit state" confirm="Save" act={save} onOpen={open}>
-      <p>
-        This replaces the state of {key} in {pipeline}, unless it has changed in the meantime. <code>null</code> deletes
-        it.
-      </p>
-      <TextArea label="State, as JSON" value={draft} onValue={setDraft} />
-    </Repair>
+    <Opener label="Edit state" look="small">
+      {(close) => <StateForm {...props} onDone={close} />}
+    </Opener>
+  );
+}
+
+function StateForm({ pipeline, name: key, state = null, onDone }: StateProps & { onDone: () => void }): JSX.Element {
+  const [draft, setDraft] = useState(JSON.stringify(state, null, 2));
+  const save = async (send: Send): Promise<void> => {
+    await send('pipelines.setState', { pipeline, key, state: new TypedJson(draft), ifState: state });
+    onDone();
+  };
+  return (
+    <>
+      <div class="consequence">
+        <p>
+          This replaces the state of {key} in {pipeline}, unless it has changed in the meantime. <code>null</code>{' '}
+          deletes it.
+        </p>
+        <TextArea label="State, as JSON" value={draft} onValue={setDraft} />
+      </div>
+      <Action kind="main" act={save}>
+        Save
+      </Action>
+    </>
+  );
+}
+
+interface EraseProps {
+  readonly name: string;
+  readonly all: readonly string[];
+}
+
+export function Erase(props: EraseProps): JSX.Element {
+  return (
+    <Opener label="Erase" look="small danger">
+      {(close) => <EraseForm {...props} onDone={close} />}
+    </Opener>
   );
 }
 
 /** Customer 42 is not order 42, so you can leave out pipelines. */
-export function Erase({ name, all }: { readonly name: string; readonly all: readonly string[] }): JSX.Element {
+function EraseForm({ name, all, onDone }: EraseProps & { onDone: () => void }): JSX.Element {
   const [spared, setSpared] = useState<readonly string[]>([]);
   const params = { keys: [name], pipelines: all.filter((one) => !spared.includes(one)) };
   const toggle = (one: string) => () =>
     setSpared(spared.includes(one) ? spared.filter((other) => other !== one) : [...spared, one]);
   return (
-    <Repair
-      label="Erase"
-      confirm="Erase permanently"
-      kind="danger"
-      act={() => ask('erase', params)}
-      onOpen={() => setSpared([])}
-    >
-      <p>
-        This removes the state, timers, tasks, entries, events, dead letters and timeline of <b>{name}</b>. You cannot
-        undo it. A run is not undone: its open children are cancelled without undo, and keep their data.
-      </p>
-      {all.length > 1 && (
-        <fieldset>
-          <legend>Pipelines</legend>
-          {all.map((one) => (
-            <label key={one} class="check">
-              <input type="checkbox" checked={!spared.includes(one)} onChange={toggle(one)} /> {one}
-            </label>
-          ))}
-        </fieldset>
-      )}
-      <ErasePreview key={spared.join()} params={params} />
-    </Repair>
+    <>
+      <div class="consequence">
+        <p>
+          This removes the state, timers, tasks, entries, events, dead letters and timeline of <b>{name}</b>. You cannot
+          undo it. A run is not undone: its open children are cancelled without undo, and keep their data.
+        </p>
+        {all.length > 1 && (
+          <fieldset>
+            <legend>Pipelines</legend>
+            {all.map((one) => (
+              <label key={one} class="check">
+                <input type="checkbox" checked={!spared.includes(one)} onChange={toggle(one)} /> {one}
+              </label>
+            ))}
+          </fieldset>
+        )}
+        <ErasePreview key={spared.join()} params={params} />
+      </div>
+      <Action kind="danger" act={(send) => send('erase', params).then(onDone)}>
+        Erase permanently
+      </Action>
+    </>
   );
 }
 

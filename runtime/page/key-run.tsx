@@ -117,7 +117,7 @@ function Steps({ folded, ...props }: Omit<RunProps, 'children'> & { folded: Fold
 function WaitAction({ step, run, phase, address }: Omit<RunProps, 'children'> & { step: Step }): JSX.Element | null {
   const { kind, status, name, nth, dueAtMs = 0 } = step;
   if (status !== 'pending' || run.undoing !== undefined) return null;
-  if (kind === 'waitFor') return <SendEvent to={address} type={name} match={step.match} isHeld={phase === 'held'} />;
+  if (kind === 'waitFor') return <SendEvent to={address} wait={step} isHeld={phase === 'held'} />;
   return kind === 'sleep' && phase !== 'held' ? <EndSleep to={address} {...{ name, nth, dueAtMs }} /> : null;
 }
 

@@ -3,13 +3,13 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { StreamItem } from '#core/events/key-streams/stream-reader.js';
-import { type Params, stream, wordsOf } from './api.js';
+import { type Params, stream } from './api.js';
+import { whileShown } from './requests.js';
 import { PhaseBadge } from './run-phases.js';
 import { Problem } from './widgets.js';
 
 const OUTPUTS_MAX = 10;
 const CHARS_MAX = 20_000;
-const RECONNECT_MS = 1000;
 
 interface Piece {
   readonly piece?: { readonly items: readonly StreamItem[] };
@@ -63,30 +63,19 @@ export function Stream({
   );
 }
 
-/** A browser has six connections to a server for all its tabs, so a hidden tab gives up its own. */
 async function follow(
   params: Params,
   ending: AbortSignal,
   onChunks: (chunks: readonly StreamItem[], problem: string | null) => void,
 ): Promise<void> {
   let after: string | undefined;
-  while (!ending.aborted) {
-    const attempt = new AbortController();
-    const signal = AbortSignal.any([ending, attempt.signal]);
-    document.addEventListener('visibilitychange', () => attempt.abort(), { signal });
-    try {
-      for await (const { piece, failure } of document.hidden
-        ? []
-        : stream<Piece>('runtime.stream', { ...params, after }, signal)) {
-        after = piece?.items.at(-1)?.id ?? after;
-        onChunks(piece?.items ?? [], failure?.message ?? null);
-      }
-    } catch (error) {
-      if (!signal.aborted) onChunks([], wordsOf(error));
+  const read = async (signal: AbortSignal): Promise<void> => {
+    for await (const { piece, failure } of stream<Piece>('runtime.stream', { ...params, after }, signal)) {
+      after = piece?.items.at(-1)?.id ?? after;
+      onChunks(piece?.items ?? [], failure?.message ?? null);
     }
-    attempt.abort();
-    await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS));
-  }
+  };
+  await whileShown(ending, read, (problem) => onChunks([], problem));
 }
 
 function apply(outputs: Map<string, Output>, item: StreamItem): void {

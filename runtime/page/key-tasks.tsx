@@ -2,11 +2,11 @@
 
 import type { JSX } from 'preact';
 import type { KeyTask } from '#core/events/results/key-tasks.js';
-import { ask } from './api.js';
+import { Repair, type Send } from './action.js';
 import { Icon } from './icons.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
-import { Badge, distanceText, Pending, Repair, type Tone } from './widgets.js';
+import { Badge, distanceText, Pending, type Tone } from './widgets.js';
 
 const PAGE = 10;
 const STATUSES: Readonly<Record<KeyTask['status'], readonly [label: string, tone: Tone]>> = {
@@ -31,8 +31,7 @@ export function Tasks({ pipeline, name: key, areSteps, isJob }: TasksProps): JSX
     { everyMs: 1000 },
   );
   const nameOf = areSteps ? stepOf : String;
-  const abort = (name: string) => () =>
-    ask('pipelines.setState', { pipeline, key, tasks: { [name]: null } }).then(again);
+  const abort = (id: string) => (send: Send) => send('keys.abortTask', { pipeline, key, id }).then(again);
   return (
     <section class="block" aria-label={`Tasks in ${pipeline}`}>
       <h4>{areSteps ? 'In progress' : 'Tasks'}</h4>
@@ -59,7 +58,7 @@ export function Tasks({ pipeline, name: key, areSteps, isJob }: TasksProps): JSX
                 {failure !== undefined && !areSteps && <p class="cause warn">{failure}</p>}
               </div>
               {!isAborted && (status === 'running' || status === 'waiting') && (
-                <Repair label="Abort" kind="danger" act={abort(name)}>
+                <Repair label="Abort" kind="danger" act={abort(id)}>
                   {!isJob && (areSteps ? 'Step ' : 'Task ')}
                   <b>{shown}</b> ends as cancelled, and its result is discarded.
                   {areSteps &&

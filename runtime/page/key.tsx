@@ -5,8 +5,9 @@ import { useState } from 'preact/hooks';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { KeyPart, KeyReport } from '#runtime/app/api/requests/key-requests.js';
-import type { ShownLetter } from '#runtime/app/api/requests/pipeline-requests.js';
-import { ask } from './api.js';
+import type { ShownLetter } from '#runtime/app/api/requests/letter-requests.js';
+import { Repair, type Send } from './action.js';
+import { cancelEvent, changeLetter, releaseEvent } from './event-repairs.js';
 import { Icon } from './icons.js';
 import { HeldByOperators } from './key-operators.js';
 import { Part } from './key-part.js';
@@ -19,7 +20,7 @@ import { runTitleOf } from './run-changes.js';
 import { PhaseBadge } from './run-phases.js';
 import { fieldsOf } from './run-step.js';
 import { tenantText } from './tenants.js';
-import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem, Repair } from './widgets.js';
+import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem } from './widgets.js';
 
 const LIVE = { everyMs: 1000 };
 const PAGE = 50;
@@ -78,7 +79,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   return (
     <div class="key-screen">
       <Heading title={key} badge={<Verdict present={present} parts={own} />}>
-        <Erase name={key} all={names} />
+        <Erase name={key} all={[...new Set(names.map((name) => name.split('/')[0] ?? name))]} />
       </Heading>
       <p class="subtitle">
         {own.length === 0 ? 'No pipeline knows this key.' : `A key in ${countText(own.length, 'pipeline')}`}
@@ -197,18 +198,13 @@ function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCar
     const warning = (title: string, detail: string | undefined) =>
       detail === undefined ? [] : [<Item key={`${pipeline} ${title}`} tone="warn" {...{ pipeline, title, detail }} />];
     return [
-      ...(first?.reason === undefined ? [] : [<Waiting key={pipeline} entry={first} isOfRun={run !== null} />]),
+      ...(first?.reason === undefined
+        ? []
+        : [<Waiting key={`${pipeline} ${first.event.id}`} entry={first} isOfRun={run !== null} />]),
       ...warning('New events wait', first === undefined ? holdUp : undefined),
       ...warning('Its tenant has a backlog', ofTenant),
       ...warning('Problem', run?.phase === 'held' ? undefined : labels?.problem),
-      ...letters.map((letter) => (
-        <Letter
-          key={`${pipeline}/${fieldsOf(letter.event).id}`}
-          {...{ pipeline, letter }}
-          name={key}
-          isOfRun={run !== null}
-        />
-      )),
+      ...letters.map((shown) => <Letter key={shown.id} {...{ pipeline, shown }} isOfRun={run !== null} />),
     ];
   });
   return items.length === 0 ? null : (
@@ -241,7 +237,7 @@ function Item({ tone, pipeline, title, detail, children }: ItemProps): JSX.Eleme
 
 function Waiting({ entry, isOfRun }: { readonly entry: TimelineEntry; readonly isOfRun: boolean }): JSX.Element {
   const { pipeline, key, event, outcome, reason, error, dueMs } = entry;
-  const release = (by: string) => () => ask('pipelines.release', { pipeline, key, by, everywhere: true });
+  const release = (by: string) => (send: Send) => releaseEvent(send, { pipeline, key, id: event.id, by });
   const what = isOfRun ? runTitleOf(entry) : titleOf(entry);
   const title = `${what} waits: ${reason}${dueMs === undefined ? '' : `. It starts ${distanceText(dueMs)}`}`;
   return (
@@ -257,7 +253,7 @@ function Waiting({ entry, isOfRun }: { readonly entry: TimelineEntry; readonly i
         </>
       )}
       {!OWN_EVENTS.has(event.type) && (
-        <Repair label="Cancel event" kind="danger" act={() => ask('pipelines.cancel', { pipeline, key, id: event.id })}>
+        <Repair label="Cancel event" kind="danger" act={(send) => cancelEvent(send, { pipeline, key, id: event.id })}>
           {pipeline} will not handle {what}. You cannot undo this.
         </Repair>
       )}
@@ -266,21 +262,14 @@ function Waiting({ entry, isOfRun }: { readonly entry: TimelineEntry; readonly i
 }
 
 interface LetterProps {
-  readonly name: string;
   readonly pipeline: string;
-  readonly letter: ShownLetter;
+  readonly shown: ShownLetter;
   readonly isOfRun: boolean;
 }
 
-function Letter({ name, pipeline, letter, isOfRun }: LetterProps): JSX.Element {
-  const { id, type } = fieldsOf(letter.event);
-  const { detail, attempts } = letter;
-  const one = { pipeline, filter: { key: name, id: String(id) }, limit: 1 };
-  const redrive = async (): Promise<void> => {
-    const { redriven } = await ask<{ readonly redriven: number }>('letters.redrive', one);
-    if (redriven === 0)
-      throw new Error('Nothing was redriven: the dead letter is gone, or its event cannot be sent again.');
-  };
+function Letter({ pipeline, shown: { id, letter, detail }, isOfRun }: LetterProps): JSX.Element {
+  const { type } = fieldsOf(letter.event);
+  const { attempts } = letter;
   const own = OWN_EVENTS.get(String(type));
   const what = own !== undefined && isOfRun ? "The run's next turn" : (own ?? String(type));
   return (
@@ -290,10 +279,10 @@ function Letter({ name, pipeline, letter, isOfRun }: LetterProps): JSX.Element {
       title={`${what} failed after ${countText(attempts, 'attempt')}`}
       detail={detail}
     >
-      <Repair label="Redrive" act={redrive}>
+      <Repair label="Redrive" act={(send) => changeLetter(send, 'redrive', { pipeline, id })}>
         {pipeline} handles this event again, with the state that the key has now.
       </Repair>
-      <Repair label="Discard" kind="danger" act={() => ask('letters.discard', one)}>
+      <Repair label="Discard" kind="danger" act={(send) => changeLetter(send, 'discard', { pipeline, id })}>
         This permanently removes the dead letter.
       </Repair>
     </Item>

@@ -1,45 +1,42 @@
 /** Dead letters: their causes, and how to edit, redrive or discard them, one by one or many at once. */
 
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import type { LettersPiece, ShownLetter } from '#runtime/app/api/requests/pipeline-requests.js';
-import { ask, stream, TypedJson, wordsOf } from './api.js';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { LettersPiece, ShownLetter } from '#runtime/app/api/requests/letter-requests.js';
+import { Action, InSteps, Offer, Opener, type Send } from './action.js';
+import type { Params } from './api.js';
+import { changeLetter, changeLetters, type LetterVerb } from './event-repairs.js';
 import { KeyLink } from './key-search.js';
-import { useSettled } from './requests.js';
-import type { ViewProps } from './route.js';
-import {
-  Action,
-  countText,
-  Dialog,
-  Field,
-  Heading,
-  Instant,
-  Loading,
-  Problem,
-  pretty,
-  Text,
-  TextArea,
-  When,
-} from './widgets.js';
+import { parseData } from './publish.js';
+import { useAnswer, usePieces, useSettled } from './requests.js';
+import { useAddress, type ViewProps } from './route.js';
+import { countText, Field, Heading, Instant, Loading, Pending, Problem, Text, TextArea, When } from './widgets.js';
 
 const SHOWN = 200;
-/** Dead letters per request: few enough for a smooth progress bar and a quick stop. */
-const SLICE = 100;
+/** Each request passes over the letters that it does not name. So a long list takes larger steps, and not more of them. */
+const STEPS = { count: 10, lettersMin: 100, lettersMax: 20_000 };
+const EVERY_MS = 2000;
+const VERBS = {
+  redrive: {
+    label: 'Redrive',
+    past: 'redriven',
+    kind: 'main',
+    effect: (events: string) => `publishes ${events} again`,
+  },
+  discard: {
+    label: 'Discard',
+    past: 'discarded',
+    kind: 'danger',
+    effect: (events: string) => `permanently removes ${events}`,
+  },
+} as const;
 
-interface Filter {
-  readonly type: string;
-  readonly key: string;
-  readonly cause: string;
-}
-
-const EVERYTHING: Filter = { type: '', key: '', cause: '' };
-
-export function LettersView({ dashboard, params }: ViewProps): JSX.Element {
-  const [chosen, setChosen] = useState(params.pipeline ?? '');
+export function LettersView({ dashboard }: ViewProps): JSX.Element {
+  const [chosen, setChosen] = useAddress('pipeline');
   const all = dashboard?.pipelines ?? [];
   const pipeline = chosen || ((all.find(({ letters }) => letters > 0) ?? all[0])?.name ?? '');
   // The choice must not move on when the last dead letter of this pipeline leaves.
-  useEffect(() => setChosen(pipeline), [pipeline]);
+  useEffect(() => setChosen(pipeline), [chosen, pipeline]);
   return (
     <>
       <Heading title="Dead letters" />
@@ -55,38 +52,30 @@ export function LettersView({ dashboard, params }: ViewProps): JSX.Element {
 
 /** @param children  more fields for the filter's row */
 export function Letters({ pipeline, children }: { pipeline: string; children?: ComponentChildren }): JSX.Element {
-  const [filter, setFilter] = useState(EVERYTHING);
-  const [letters, setLetters] = useState<readonly ShownLetter[] | null>(null);
-  const [matched, setMatched] = useState(0);
-  const [problem, setProblem] = useState<string | null>(null);
-  const [refreshes, setRefreshes] = useState(0);
-  const again = (): void => setRefreshes((last) => last + 1);
-  const text = useSettled(JSON.stringify(given(filter)));
-  useEffect(() => {
-    const ending = new AbortController();
-    const read = async (): Promise<void> => {
-      const found: ShownLetter[] = [];
-      const question = { pipeline, filter: JSON.parse(text), limit: SHOWN };
-      for await (const piece of stream<LettersPiece>('letters.list', question, ending.signal)) {
-        if (piece.type === 'report') setMatched(piece.matched);
-        else found.push({ ...piece.letter, detail: piece.detail });
-      }
-      setLetters(found);
-      setProblem(null);
-    };
-    read().catch((error: unknown) => {
-      if (!ending.signal.aborted) setProblem(wordsOf(error));
-    });
-    return () => ending.abort();
-  }, [pipeline, text, refreshes]);
-  const change = (name: keyof Filter) => (value: string) => setFilter({ ...filter, [name]: value });
+  const [type, setType] = useAddress('type');
+  const [key, setKey] = useAddress('eventKey');
+  const [cause, setCause] = useAddress('cause');
+  const typed = JSON.stringify({ type: type || undefined, key: key || undefined, cause: cause || undefined });
+  const filter: Params = JSON.parse(useSettled(typed));
+  // A list reads all open letters, so a long one is repeated less often.
+  const [everyMs, setEveryMs] = useState(EVERY_MS);
+  const { answer, problem, isLoading, again } = usePieces<LettersPiece>(
+    'letters.list',
+    { pipeline, filter, limit: SHOWN },
+    { everyMs },
+  );
+  const { matched = 0, examined = 0 } = answer?.find((piece) => piece.type === 'report') ?? {};
+  useEffect(() => setEveryMs(EVERY_MS + examined), [examined]);
+  const letters = answer?.filter((piece) => piece.type === 'letter') ?? [];
+  const isCurrent = !isLoading && typed === JSON.stringify(filter);
+  const bulk = { pipeline, filter, listed: matched === letters.length ? letters.map(({ id }) => id) : null };
   return (
     <>
       <div class="form">
         {children}
-        <Field label="Type" type="search" value={filter.type} onValue={change('type')} />
-        <Field label="Key" type="search" value={filter.key} onValue={change('key')} />
-        <Field label="Error contains" type="search" value={filter.cause} onValue={change('cause')} />
+        <Field label="Type" type="search" value={type} onValue={setType} />
+        <Field label="Key" type="search" value={key} onValue={setKey} />
+        <Field label="Error contains" type="search" value={cause} onValue={setCause} />
         <button type="button" onClick={again}>
           Refresh
         </button>
@@ -94,15 +83,29 @@ export function Letters({ pipeline, children }: { pipeline: string; children?: C
       <Problem text={problem} />
       <div class="actions count">
         <p aria-live="polite">
-          {letters === null ? 'Loading…' : `${countText(matched, 'dead letter')}.`}
-          {letters !== null && matched > letters.length && ` These are the first ${letters.length}.`}
+          {answer === null ? problem === null && 'Loading…' : `${countText(matched, 'dead letter')}.`}
+          {matched > letters.length && ` These are the first ${letters.length}.`}
         </p>
-        {matched > 0 && <Bulk pipeline={pipeline} filter={JSON.parse(text)} count={matched} onDone={again} />}
+        <div class="actions">
+          {(['redrive', 'discard'] as const).map((verb) => (
+            <Opener
+              key={verb}
+              label={`${VERBS[verb].label} all`}
+              title={`${VERBS[verb].label} dead letters`}
+              look={verb === 'discard' ? 'danger' : ''}
+              disabled={matched === 0 || !isCurrent}
+              onClose={again}
+            >
+              {(close) => <Selected {...bulk} verb={verb} onDone={close} />}
+            </Opener>
+          ))}
+        </div>
       </div>
       <ol class="card letters" aria-label="Dead letters">
-        {letters?.map((letter, index) => (
-          <li key={index}>
-            <Letter letter={letter} onDone={again} />
+        {letters.map((shown, at) => (
+          // Equal letters have the same id.
+          <li key={`${shown.id} ${letters.slice(0, at).filter(({ id }) => id === shown.id).length}`}>
+            <Letter pipeline={pipeline} shown={shown} onDone={again} />
           </li>
         ))}
       </ol>
@@ -110,88 +113,72 @@ export function Letters({ pipeline, children }: { pipeline: string; children?: C
   );
 }
 
-function given(filter: Filter): Readonly<Record<string, string>> {
-  return Object.fromEntries(Object.entries(filter).filter(([, value]) => value !== ''));
-}
-
 interface BulkProps {
   readonly pipeline: string;
-  readonly filter: Readonly<Record<string, string>>;
-  readonly count: number;
+  readonly verb: LetterVerb;
   readonly onDone: () => void;
 }
 
-interface Report {
-  readonly matched: number;
-  readonly redriven: number;
+/** @param listed  null if the list is too short for all that match */
+function Selected({ listed, ...props }: BulkProps & { filter: Params; listed: readonly string[] | null }): JSX.Element {
+  return listed === null ? <Counted {...props} /> : <Bulk {...props} ids={listed} />;
 }
 
-/** Redrives or discards all matching dead letters, some at a time. */
-function Bulk({ pipeline, filter, count, onDone }: BulkProps): JSX.Element {
-  const [asked, setAsked] = useState<'redrive' | 'discard' | null>(null);
-  const [done, setDone] = useState(0);
-  const run = async (): Promise<void> => {
-    let sum = 0;
-    // Events that fail again are appended, so stop after the initial number.
-    while (sum < count) {
-      const limit = Math.min(SLICE, count - sum);
-      const { redriven } = await ask<Report>(`letters.${asked}`, { pipeline, filter, limit });
-      if (redriven === 0) break;
-      sum += redriven;
-      setDone(sum);
-    }
-    setAsked(null);
-    onDone();
-  };
-  const open = (what: 'redrive' | 'discard'): void => {
-    setDone(0);
-    setAsked(what);
+function Counted({ filter, ...props }: BulkProps & { readonly filter: Params }): JSX.Element {
+  const { answer, problem } = useAnswer<readonly string[]>('letters.select', { pipeline: props.pipeline, filter });
+  return answer === null ? <Pending answer={answer} problem={problem} /> : <Bulk {...props} ids={answer} />;
+}
+
+/** It stays open only if it has something to report. */
+function Bulk({ pipeline, verb, ids, onDone }: BulkProps & { readonly ids: readonly string[] }): JSX.Element {
+  const { label, past, kind, effect } = VERBS[verb];
+  const counts = useRef({ sent: 0, changed: 0 });
+  const [{ sent, changed }, setCounts] = useState(counts.current);
+  const size = Math.min(Math.max(STEPS.lettersMin, Math.ceil(ids.length / STEPS.count)), STEPS.lettersMax);
+  const changeSome = async (send: Send, letters: readonly string[], step: { isFirst: boolean }): Promise<void> => {
+    const count = await changeLetters(send, verb, { pipeline, letters }, step);
+    counts.current = { sent: counts.current.sent + letters.length, changed: counts.current.changed + count };
+    setCounts(counts.current);
+    if (counts.current.changed === ids.length) onDone();
   };
   return (
-    <p>
-      <button type="button" onClick={() => open('redrive')}>
-        Redrive all
-      </button>{' '}
-      <button type="button" class="danger" onClick={() => open('discard')}>
-        Discard all
-      </button>
-      {asked !== null && (
-        <Dialog
-          title={asked === 'redrive' ? 'Redrive dead letters' : 'Discard dead letters'}
-          onClose={() => setAsked(null)}
-        >
-          <p>
-            {asked === 'redrive'
-              ? `This publishes ${countText(count, 'event')} again.`
-              : `This permanently removes ${countText(count, 'event')}.`}
-          </p>
-          <progress max={count} value={done} aria-label="Done" />
-          <Action kind={asked === 'redrive' ? 'main' : 'danger'} act={run}>
-            {asked === 'redrive' ? 'Redrive' : 'Discard'}
-          </Action>
-        </Dialog>
+    <>
+      <p>This {effect(countText(ids.length, 'event'))}.</p>
+      {sent > 0 && (
+        <p role="status">
+          {changed.toLocaleString()} of {countText(ids.length, 'dead letter')} {past}.
+          {changed < sent && ` Some were gone${verb === 'redrive' ? ', or cannot be sent again' : ''}.`}
+        </p>
       )}
-    </p>
+      <InSteps items={ids} size={size} kind={kind} labelOf={() => label} act={changeSome} />
+    </>
   );
 }
 
-function Letter({ letter, onDone }: { readonly letter: ShownLetter; readonly onDone: () => void }): JSX.Element {
-  const { pipeline, event, cause, attempts, time } = letter;
+interface LetterProps {
+  readonly pipeline: string;
+  readonly shown: ShownLetter;
+  readonly onDone: () => void;
+}
+
+function Letter({ pipeline, shown: { id, letter, detail }, onDone }: LetterProps): JSX.Element {
+  const { event, cause, attempts, time } = letter;
   const [draft, setDraft] = useState<string | null>(null);
   const fields: Partial<Record<string, unknown>> = typeof event === 'object' && event !== null ? { ...event } : {};
-  const one = { pipeline, filter: { id: String(fields.id) }, limit: 1 };
   const ownMs = Date.parse(String(fields.time));
-  const hasId = typeof fields.id === 'string';
-  const after = (act: () => Promise<unknown>) => async (): Promise<void> => {
-    await act();
-    onDone();
-  };
-  const send = () => ask('letters.redrive', { ...one, edited: new TypedJson(draft ?? '') });
+  const text = JSON.stringify(event ?? null, null, 2);
+  const act =
+    (verb: LetterVerb) =>
+    async (send: Send): Promise<void> => {
+      await changeLetter(send, verb, { pipeline, id, edited: draft === null ? undefined : parseData(draft) });
+      setDraft(null);
+      onDone();
+    };
   return (
     <details>
       <summary>
         <When ms={Date.parse(time)} /> <b>{String(fields.type ?? 'no event')}</b>{' '}
-        <span>{String(fields.partitionkey ?? '')}</span> <span class="problem">{letter.detail}</span>
+        <span>{String(fields.partitionkey ?? '')}</span> <span class="problem">{detail}</span>
         {!Number.isNaN(ownMs) && (
           <small>
             event time <Instant ms={ownMs} />
@@ -208,32 +195,33 @@ function Letter({ letter, onDone }: { readonly letter: ShownLetter; readonly onD
       </p>
       <Text label="Error" text={cause.stack ?? cause.message} />
       {draft === null ? (
-        <Text label="Event" text={pretty(JSON.stringify(event))} />
+        <Text label="Event" text={text} />
       ) : (
         <TextArea label="Event" value={draft} onValue={setDraft} />
       )}
-      {hasId && draft === null && (
-        <p>
-          <Action kind="main" act={after(() => ask('letters.redrive', one))}>
-            Redrive
-          </Action>{' '}
-          <button type="button" onClick={() => setDraft(pretty(JSON.stringify(event)))}>
-            Edit
-          </button>{' '}
-          <Action kind="danger" act={after(() => ask('letters.discard', one))}>
-            Discard
-          </Action>
-        </p>
-      )}
-      {draft !== null && (
-        <p>
-          <Action kind="main" act={after(send)}>
+      {draft === null ? (
+        <Offer>
+          <div key="letter" class="actions">
+            <Action kind="main" act={act('redrive')}>
+              Redrive
+            </Action>
+            <button type="button" onClick={() => setDraft(text)}>
+              Edit
+            </button>
+            <Action kind="danger" act={act('discard')}>
+              Discard
+            </Action>
+          </div>
+        </Offer>
+      ) : (
+        <div key="draft" class="actions">
+          <Action kind="main" act={act('redrive')}>
             Send to {pipeline}
-          </Action>{' '}
+          </Action>
           <button type="button" onClick={() => setDraft(null)}>
             Cancel
           </button>
-        </p>
+        </div>
       )}
     </details>
   );

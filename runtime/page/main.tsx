@@ -3,16 +3,14 @@
 import { type JSX, render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Dashboard } from '#runtime/app/api/page-server/dashboard.js';
-import { GroupsView } from './groups.js';
+import { IsReadOnly, OnWarnings, Warnings } from './action.js';
 import { summaryOf } from './health.js';
 import { Icon, type IconName } from './icons.js';
 import { KeySearch } from './key-search.js';
-import { LettersView } from './letters.js';
 import { PipelinesView } from './pipelines.js';
 import { LogView, ReplicasView } from './process.js';
 import { useAnswer } from './requests.js';
 import { linkTo, useRoute, type ViewProps } from './route.js';
-import { SchemasView } from './schemas.js';
 import { TopicsView } from './topics.js';
 import { Heading, Loading, Problem } from './widgets.js';
 
@@ -23,10 +21,13 @@ interface ViewEntry {
 }
 
 const ConfigView = lazy(async () => (await import('./config.js')).ConfigView);
+const GroupsView = lazy(async () => (await import('./groups.js')).GroupsView);
 const KeyView = lazy(async () => (await import('./key.js')).KeyView);
+const LettersView = lazy(async () => (await import('./letters.js')).LettersView);
 const PipelineView = lazy(async () => (await import('./pipeline.js')).PipelineView);
 const RunsView = lazy(async () => (await import('./runs.js')).RunsView);
 const SchedulesView = lazy(async () => (await import('./schedules.js')).SchedulesView);
+const SchemasView = lazy(async () => (await import('./schemas.js')).SchemasView);
 const SessionsView = lazy(async () => (await import('./sessions.js')).SessionsView);
 const TreeView = lazy(async () => (await import('./tree.js')).TreeView);
 
@@ -54,6 +55,7 @@ const SECTIONS: Readonly<Record<string, readonly ViewEntry[]>> = {
 function Page(): JSX.Element {
   const { view, params } = useRoute();
   const { answer: dashboard, problem, again } = useAnswer<Dashboard>('dashboard', {}, { everyMs: 2000 });
+  const [warnings, setWarnings] = useState<readonly string[]>([]);
   const main = useRef<HTMLElement>(null);
   const entry = Object.values(SECTIONS).flatMap((entries) => entries.filter(({ name }) => name === view))[0];
   const { title, View } =
@@ -89,8 +91,21 @@ function Page(): JSX.Element {
       </nav>
       <main ref={main} tabIndex={-1} class={problem === null ? '' : 'stale'}>
         <output class="lost">{problem !== null && `No updates: ${problem}. The page keeps trying.`}</output>
+        <div class="warned" role="status">
+          <Warnings texts={warnings} />
+          {warnings.length > 0 && (
+            <button type="button" class="small" onClick={() => setWarnings([])}>
+              Dismiss
+            </button>
+          )}
+        </div>
+        {dashboard?.isReadOnly && <p class="quiet">This page is read-only, so it offers no changes.</p>}
         <KeySearch />
-        <View key={view} dashboard={dashboard} refresh={again} params={params} />
+        <IsReadOnly.Provider value={dashboard?.isReadOnly === true}>
+          <OnWarnings.Provider value={setWarnings}>
+            <View key={view} dashboard={dashboard} refresh={again} params={params} />
+          </OnWarnings.Provider>
+        </IsReadOnly.Provider>
       </main>
     </>
   );

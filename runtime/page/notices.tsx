@@ -5,6 +5,7 @@ import type { Notice } from '#core/kit/findings/notice.js';
 import { Advice } from './health.js';
 import { Icon } from './icons.js';
 import { linkTo } from './route.js';
+import { tableNameOf } from './table-links.js';
 
 const NOTICES_MAX = 8;
 
@@ -16,7 +17,11 @@ export function Notices({ notices, shownIn }: { notices: readonly Notice[]; show
     <div class="card summary">
       <ul class="findings" aria-label="Notices">
         {shown.map((notice, index) => (
-          <Item key={index} {...notice} hasLink={notice.topic !== undefined || notice.pipeline !== shownIn} />
+          <Item
+            key={index}
+            {...notice}
+            hasLink={(notice.topic ?? notice.table) !== undefined || notice.pipeline !== shownIn}
+          />
         ))}
       </ul>
       {shown.length < notices.length && <p class="more">and {notices.length - shown.length} more</p>}
@@ -25,15 +30,15 @@ export function Notices({ notices, shownIn }: { notices: readonly Notice[]; show
 }
 
 function Item(notice: Notice & { readonly hasLink: boolean }): JSX.Element {
-  const { code, pipeline, topic, label, detail, advice, progress, hasLink } = notice;
-  const href = pipeline === undefined ? linkTo('topics', { topic }) : linkTo('pipelines', { name: pipeline });
+  const { code, pipeline, table, topic, label, detail, advice, progress, hasLink } = notice;
+  const href = pipeline === undefined ? linkTo('topics', { topic }) : linkTo('pipelines', { name: pipeline, table });
   return (
     <li class="busy">
       <Icon name="info" />
       <p>
         {hasLink && [
           <a key="subject" href={href}>
-            {pipeline ?? `topic ${topic}`}
+            {pipeline === undefined ? `topic ${topic}` : tableNameOf(pipeline, { name: table ?? '' })}
           </a>,
           ' · ',
         ]}

@@ -1,17 +1,18 @@
 /** What a pipeline holds: events that run or wait, parked events, keys with problems, and the state and timers of its keys. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import type { UnfinishedEvent, UnfinishedKind } from '#core/events/scheduling/unfinished.js';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { ParkedEvent } from '#runtime/pipelines/base/pipeline-status.js';
 import type { KeyState, TimerOfKey } from '#runtime/pipelines/base/state/key-states.js';
-import { ask } from './api.js';
+import { Action, type Send } from './action.js';
+import { cancelEvent, releaseEvent } from './event-repairs.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
 import { useAnswer, usePieces, useSettled } from './requests.js';
-import { linkTo } from './route.js';
-import { Action, distanceText, Excerpt, Field, Pending, Table, Text, When } from './widgets.js';
+import { linkTo, useAddress } from './route.js';
+import { fieldsOf } from './run-step.js';
+import { distanceText, Excerpt, Field, Pending, Table, Text, When } from './widgets.js';
 
 const SHOWN = 50;
 const REPEAT = { everyMs: 2000 };
@@ -61,7 +62,7 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
             <Action
               key="cancel"
               kind="danger"
-              act={() => ask('pipelines.cancel', { pipeline: name, key: one.key, id: one.id }).then(again)}
+              act={(send) => cancelEvent(send, { pipeline: name, key: one.key, id: one.id }).then(again)}
             >
               Cancel
             </Action>
@@ -78,9 +79,9 @@ export function Parked({ pipeline }: { readonly pipeline: string }): JSX.Element
   if (answer === null) return <Pending answer={answer} problem={problem} />;
   const shown = answer.slice(0, SHOWN);
   const release =
-    ({ key, partition }: ParkedEvent, by: string) =>
-    () =>
-      ask('pipelines.release', { pipeline, key, partition, by, everywhere: true }).then(again);
+    ({ key, partition, letter }: ParkedEvent, by: string) =>
+    (send: Send) =>
+      releaseEvent(send, { pipeline, key, partition, id: fieldsOf(letter.event).id, by }).then(again);
   return (
     <>
       <Table
@@ -133,8 +134,8 @@ export function ProblemKeys({ pipeline }: { readonly pipeline: string }): JSX.El
   );
 }
 
-export function Keys({ pipeline: { name, topic }, initial }: { pipeline: PipelineCard; initial: string }): JSX.Element {
-  const [typed, setTyped] = useState(initial);
+export function Keys({ pipeline: { name, topic } }: { pipeline: PipelineCard }): JSX.Element {
+  const [typed, setTyped] = useAddress('key');
   const key = useSettled(typed) || null;
   const params = { pipeline: name, key, limit: SHOWN };
   const states = usePieces<KeyState>('pipelines.state', params, { everyMs: 5000 });

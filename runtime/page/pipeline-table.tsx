@@ -4,7 +4,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import { HealthBadge, rankOf } from './health.js';
-import { linkTo } from './route.js';
+import { linkTo, useAddress } from './route.js';
 import { Badge, Field, type Sorting, Table } from './widgets.js';
 
 const FIRST_ROWS = 12;
@@ -29,7 +29,7 @@ interface PipelineTableProps {
 }
 
 export function PipelineTable({ caption, subject, heads, rows }: PipelineTableProps): JSX.Element | null {
-  const [filter, setFilter] = useState('');
+  const [filter, setFilter] = useAddress(`find${subject}`);
   const [rowsMax, setRowsMax] = useState(FIRST_ROWS);
   const sorting = useSorting();
   if (rows.length === 0) return null;

@@ -3,7 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
-import { ask } from './api.js';
+import { Action, type Send } from './action.js';
 import { HistoryCharts } from './chart.js';
 import { shortName } from './graph.js';
 import { Findings, HealthBadge, hasBacklog, isQueue, isReader, nounOf, progressOf } from './health.js';
@@ -20,7 +20,6 @@ import { StreamThreads } from './stream-threads.js';
 import { StreamTime } from './stream-time.js';
 import { Tenants } from './tenants.js';
 import {
-  Action,
   bytesText,
   capitalized,
   countText,
@@ -58,13 +57,16 @@ function OnePipeline({ dashboard, refresh, params }: ViewProps & { readonly dash
   const hasSpareProcess =
     pipeline.partitionProblem !== undefined && findings.every(({ code }) => code !== 'partitions-wait');
   const isRunning = state === 'running' && !pipeline.tasks?.isPaused;
-  const toggle = () => ask(isRunning ? 'pipelines.pause' : 'pipelines.resume', { pipeline: name }).then(refresh);
+  const toggle = (send: Send) =>
+    send(isRunning ? 'pipelines.pause' : 'pipelines.resume', { pipeline: name }).then(refresh);
   return (
     <>
       <Heading title={name} parent={PARENT} badge={<HealthBadge pipeline={pipeline} />}>
         {hasRuns && <a href={linkTo('runs', { pipeline: name })}>Show runs</a>}
         {steps !== undefined && <Reprocess pipeline={name} onDone={refresh} />}
-        <Action act={toggle}>{isRunning ? 'Pause' : 'Resume'}</Action>
+        <Action key={String(isRunning)} act={toggle}>
+          {isRunning ? 'Pause' : 'Resume'}
+        </Action>
       </Heading>
       {steps === undefined && <Steps pipeline={pipeline} />}
       {findings.length > 0 && (
@@ -247,7 +249,7 @@ function Tabs({
       {tab === 'parked' && <Parked pipeline={name} />}
       {tab === 'failed' && <Letters pipeline={name} />}
       {tab === 'problems' && <ProblemKeys pipeline={name} />}
-      {tab === 'state' && <Keys key={params.key} pipeline={pipeline} initial={params.key ?? ''} />}
+      {tab === 'state' && <Keys pipeline={pipeline} />}
     </>
   );
 }

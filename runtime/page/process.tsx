@@ -1,11 +1,10 @@
 /** The replicas with their roles, and the latest log lines. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import type { Overview } from '#runtime/app/api/requests/process-requests.js';
 import type { RuntimeStatus } from '#runtime/app/assembly/runtime.js';
 import { useAnswer } from './requests.js';
-import type { ViewProps } from './route.js';
+import { useAddress, type ViewProps } from './route.js';
 import { Badge, Field, Heading, Pending, Table, When } from './widgets.js';
 
 export function ReplicasView({ dashboard }: ViewProps): JSX.Element {
@@ -83,7 +82,7 @@ function Replicas({ replicas }: Pick<RuntimeStatus, 'replicas'>): JSX.Element {
 
 export function LogView(): JSX.Element {
   const { answer, problem } = useAnswer<Overview>('overview', {}, { everyMs: 2000 });
-  const [filter, setFilter] = useState('');
+  const [filter, setFilter] = useAddress('filter');
   const lines = answer?.log.filter(({ source, text }) =>
     `${source} ${text}`.toLowerCase().includes(filter.toLowerCase()),
   );

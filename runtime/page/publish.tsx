@@ -2,8 +2,8 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { ask } from './api.js';
-import { Action, Field, TextArea } from './widgets.js';
+import { Action, type Send } from './action.js';
+import { Field, TextArea } from './widgets.js';
 
 const EMPTY = { type: '', key: '', id: '', notBefore: '', format: 'JSON', data: '' };
 type Draft = typeof EMPTY;
@@ -14,8 +14,8 @@ export function Publish({ topic, onDone }: { readonly topic: string; readonly on
     value: draft[name],
     onValue: (value: string) => setDraft((before) => ({ ...before, [name]: value })),
   });
-  const publish = async (): Promise<void> => {
-    await ask('events.produce', { topic, events: [eventOf(draft)] });
+  const publish = async (send: Send): Promise<void> => {
+    await send('events.produce', { topic, events: [eventOf(draft)] });
     onDone();
   };
   return (

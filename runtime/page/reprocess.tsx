@@ -3,9 +3,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReprocessOptions, ReprocessReport } from '#core/events/reprocess/report.js';
-import { ask } from './api.js';
-import { Check, Confirmation } from './confirmation.js';
-import { countText, Dialog, Field } from './widgets.js';
+import { Opener } from './action.js';
+import { Confirmation } from './confirmation.js';
+import { Check, countText, Field } from './widgets.js';
 
 const [ALL, LEFT, TIME, END] = ['The first event', 'The oldest event that is left', 'A time', 'The end'] as const;
 
@@ -15,22 +15,10 @@ interface ReprocessProps {
 }
 
 export function Reprocess({ pipeline, onDone }: ReprocessProps): JSX.Element {
-  const [isOpen, setOpen] = useState(false);
-  const finish = (): void => {
-    setOpen(false);
-    onDone();
-  };
   return (
-    <>
-      <button type="button" onClick={() => setOpen(true)}>
-        Reprocess
-      </button>
-      {isOpen && (
-        <Dialog title={`Reprocess ${pipeline}`} onClose={() => setOpen(false)}>
-          <Form pipeline={pipeline} onDone={finish} />
-        </Dialog>
-      )}
-    </>
+    <Opener label="Reprocess" title={`Reprocess ${pipeline}`} onClose={onDone}>
+      {(close) => <Form pipeline={pipeline} onDone={close} />}
+    </Opener>
   );
 }
 
@@ -58,7 +46,7 @@ function Form({ pipeline, onDone }: ReprocessProps): JSX.Element {
           route="pipelines.reprocess"
           params={params}
           linesOf={consequencesOf}
-          act={() => ask('pipelines.reprocess', params).then(onDone)}
+          act={(send) => send('pipelines.reprocess', params).then(onDone)}
         />
       )}
     </div>

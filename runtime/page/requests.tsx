@@ -66,6 +66,27 @@ function useLoaded<Answer>(
   return { answer: state.answer, problem: state.problem, isLoading: state.key !== key, again };
 }
 
+const RECONNECT_MS = 1000;
+
+/**
+ * Keeps a stream open until `ending`: it reads again after each end or failure. A browser has six connections to a server for all its
+ * tabs, so a hidden tab gives up its own.
+ */
+export async function whileShown(
+  ending: AbortSignal,
+  read: (signal: AbortSignal) => Promise<void>,
+  onProblem: (text: string) => void,
+): Promise<void> {
+  while (!ending.aborted) {
+    const attempt = new AbortController();
+    const signal = AbortSignal.any([ending, attempt.signal]);
+    document.addEventListener('visibilitychange', () => attempt.abort(), { signal });
+    if (!document.hidden) await read(signal).catch((error: unknown) => signal.aborted || onProblem(wordsOf(error)));
+    attempt.abort();
+    await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS));
+  }
+}
+
 /** The text once the user has stopped typing. */
 export function useSettled(text: string): string {
   const [settled, setSettled] = useState(text);

@@ -41,6 +41,18 @@ export function useRoute(): Route {
   return route;
 }
 
+/** A search that the address keeps, so that it is still there when you come back. It adds no entry to the history. */
+export function useAddress(name: string): readonly [value: string, set: (value: string) => void] {
+  const route = useRoute();
+  const [typed, setTyped] = useState({ route, value: null as string | null });
+  const set = (value: string): void => {
+    const { view, params } = readRoute();
+    history.replaceState(null, '', linkTo(view, { ...params, [name]: value }));
+    setTyped({ route, value });
+  };
+  return [(typed.route === route ? typed.value : null) ?? route.params[name] ?? '', set];
+}
+
 function readRoute(): Route {
   const [view = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?', 2);
   // `overview` is in bookmarks.

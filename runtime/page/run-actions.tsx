@@ -1,12 +1,13 @@
 /** Retry, cancel and remove: for one run, for the ticked ones, or for all that match a filter. Each dialog says what will follow. */
 
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
+import { InSteps, Opener, Repair, type Send } from './action.js';
 import { ask, type Params, wordsOf } from './api.js';
-import { Action, countText, Dialog, Problem, Repair } from './widgets.js';
+import { countText, Problem } from './widgets.js';
 
-const CHANGES_AT_ONCE = 100;
+const CHANGES_AT_ONCE = 500;
 const NAMES_MAX = 10;
 const ACTIONS = {
   retry: { verb: 'Retry', past: 'retried', kind: 'main', can: 'canRetry', Effect: RetryEffect },
@@ -28,13 +29,15 @@ const ONLY_PROBLEMS =
 const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts once you resume the pipeline.';
 
 /** @returns how many runs it has changed, and for how many a paused pipeline has stored it */
-async function change(action: ActionName, params: Params): Promise<Record<'changed' | 'stored', number>> {
+async function change(send: Send, action: ActionName, params: Params): Promise<Record<'changed' | 'stored', number>> {
   const [request, more] = action === 'skipUndo' ? ['cancel', { undo: false }] : [action, {}];
-  const counts = await ask<Record<string, number>>(`runs.${request}${params.keys === undefined ? 'All' : ''}`, {
-    ...params,
-    ...more,
-  });
+  const counts = await send<Record<string, number>>(`runs.${request}`, { ...params, ...more });
   return { changed: counts[ACTIONS[action].past] ?? 0, stored: counts.stored ?? 0 };
+}
+
+/** With this, a change spares the keys' later runs. */
+function untilMsOf(runs: readonly ListedRun[]): number {
+  return 1 + Math.max(0, ...runs.map(({ started }) => Date.parse(started) || 0));
 }
 
 interface OneProps {
@@ -47,14 +50,21 @@ interface OneProps {
 
 export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps): JSX.Element {
   const [isStored, setStored] = useState(false);
-  const act = (action: ActionName, version?: number) => async (): Promise<void> => {
-    const { changed, stored } = await change(action, { pipeline, keys: [run.key], version });
-    setStored(stored > 0);
-    const needed = action === 'remove' ? ' is still needed by its parent,' : '';
-    if (changed + stored === 0)
-      throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued,${needed} or is gone.`);
-    onDone?.();
-  };
+  const act =
+    (action: ActionName, version?: number) =>
+    async (send: Send): Promise<void> => {
+      const { changed, stored } = await change(send, action, {
+        pipeline,
+        keys: [run.key],
+        untilMs: untilMsOf([run]),
+        version,
+      });
+      setStored(stored > 0);
+      const needed = action === 'remove' ? ' is still needed by its parent,' : '';
+      if (changed + stored === 0)
+        throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued,${needed} or is gone.`);
+      onDone?.();
+    };
   const subject = (
     <p>
       The run of <b>{run.key}</b> is {run.phase}.
@@ -240,27 +250,20 @@ interface ManyProps {
 
 export function ChangeMany(props: ManyProps): JSX.Element {
   const { action, ticked, onDone, onClose } = props;
-  const [dialog, setDialog] = useState<'closed' | 'open' | 'done'>('closed');
+  const hasChanged = useRef(false);
   const label = `${ACTIONS[action].verb} ${ticked === null ? 'all that match' : 'selected'}${suffixOf(props)}`;
   const done = (): void => {
-    setDialog((before) => (before === 'open' ? 'done' : before));
+    hasChanged.current = true;
     onDone();
   };
   const close = (): void => {
-    if (dialog === 'done') onClose();
-    setDialog('closed');
+    if (hasChanged.current) onClose();
+    hasChanged.current = false;
   };
   return (
-    <>
-      <button type="button" class={ACTIONS[action].kind === 'danger' ? 'danger' : ''} onClick={() => setDialog('open')}>
-        {label}
-      </button>
-      {dialog !== 'closed' && (
-        <Dialog title={label} onClose={close}>
-          <Confirmation {...props} onDone={done} />
-        </Dialog>
-      )}
-    </>
+    <Opener label={label} look={ACTIONS[action].kind === 'danger' ? 'danger' : ''} onClose={close}>
+      {() => <Confirmation {...props} onDone={done} />}
+    </Opener>
   );
 }
 
@@ -287,24 +290,19 @@ async function select({ action, version, filter, ticked }: ManyProps, signal: Ab
   const isCovered = (run: Affected | undefined): boolean => version === undefined || run?.retryVersion === version;
   if (ticked !== null) {
     const runs = ticked.filter((run) => run[ACTIONS[action].can] && isCovered(run));
-    const untilMs = 1 + Math.max(0, ...runs.map(({ startedAtMs }) => startedAtMs ?? 0));
-    return { keys: runs.map(({ key }) => key), runs, untilMs };
+    return { keys: runs.map(({ key }) => key), runs, untilMs: untilMsOf(runs) };
   }
   type Page = Pick<Selection, 'runs' | 'untilMs'> & { entries: string[]; next: string | null };
-  const [keys, runs]: [string[], Affected[]] = [[], []];
-  for (let rest = {}; ; ) {
+  const found = new Map<string, Affected>();
+  for (let rest = {}; ;) {
     const page = await ask<Page>('runs.select', { ...filter, ...rest, to: action, limit: 500 }, signal);
-    keys.push(...page.entries.filter((_, at) => isCovered(page.runs[at])));
-    runs.push(...page.runs.filter(isCovered));
-    if (page.next === null) return { keys, runs, untilMs: page.untilMs };
+    for (const [at, run] of page.runs.entries()) if (isCovered(run)) found.set(page.entries[at] ?? '', run);
+    if (page.next === null) return { keys: [...found.keys()], runs: [...found.values()], untilMs: page.untilMs };
     rest = { after: page.next, untilMs: page.untilMs };
   }
 }
 
-/**
- * It changes only the runs that it has counted, and that still match the filter. If more match than one request can name, it sends the
- * filter instead.
- */
+/** It changes only the runs that it has counted, and that still match the filter. */
 function Confirmation(props: ManyProps): JSX.Element {
   const { action, version, filter, ticked, onDone } = props;
   const { verb, past, kind, Effect } = ACTIONS[action];
@@ -318,20 +316,19 @@ function Confirmation(props: ManyProps): JSX.Element {
   }, []);
   if (selection === null) return problem === null ? <p class="quiet">Counting…</p> : <Problem text={problem} />;
   const { keys, runs, untilMs } = selection;
-  const isByFilter = ticked === null && keys.length > CHANGES_AT_ONCE;
-  const changeAll = async (): Promise<void> => {
-    setProgress({ sent: keys.length, ...(await change(action, { ...filter, untilMs, version })) });
-    onDone();
-  };
-  const changeEach = async (): Promise<void> => {
-    for (let { sent, changed, stored } = progress; sent < keys.length && !closing.signal.aborted; ) {
-      const some = keys.slice(sent, sent + CHANGES_AT_ONCE);
-      const counts = await change(action, { ...filter, prefix: undefined, untilMs, keys: some, version });
-      changed += counts.changed;
-      stored += counts.stored;
-      sent += some.length;
-      setProgress({ sent, changed, stored });
-    }
+  const changeSome = async (send: Send, some: readonly string[]): Promise<void> => {
+    const { changed, stored } = await change(send, action, {
+      ...filter,
+      prefix: undefined,
+      untilMs,
+      keys: some,
+      version,
+    });
+    setProgress((last) => ({
+      sent: last.sent + some.length,
+      changed: last.changed + changed,
+      stored: last.stored + stored,
+    }));
     onDone();
   };
   const phases = tally(runs.map(({ phase }) => phase ?? 'open'));
@@ -349,9 +346,6 @@ function Confirmation(props: ManyProps): JSX.Element {
         {keys.length > 0 && verb === 'Cancel' && (filter.phase ?? filter.step) !== undefined && (
           <p>A run that moves on before its cancel arrives is spared.</p>
         )}
-        {isByFilter && (
-          <p>It covers the runs that match when you confirm, except those that were started after this count.</p>
-        )}
       </div>
       {progress.sent > 0 && (
         <p role="status">
@@ -362,11 +356,13 @@ function Confirmation(props: ManyProps): JSX.Element {
             ` Some had changed since the count${action === 'remove' ? ', or their parents still need them' : ''}.`}
         </p>
       )}
-      {progress.sent < keys.length && (
-        <Action kind={kind} act={isByFilter ? changeAll : changeEach}>
-          {verb} {countText(keys.length - progress.sent, 'run') + suffixOf(props)}
-        </Action>
-      )}
+      <InSteps
+        items={keys}
+        size={CHANGES_AT_ONCE}
+        kind={kind}
+        labelOf={(left) => `${verb} ${countText(left, 'run')}${suffixOf(props)}`}
+        act={changeSome}
+      />
     </>
   );
 }

@@ -3,30 +3,22 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { StartResponse } from '#runtime/app/api/requests/run-calls.js';
-import { ask } from './api.js';
+import { Action, Opener, type Send } from './action.js';
+import { newId } from './api.js';
 import { KeyLink } from './key-search.js';
 import { parseData } from './publish.js';
 import { go } from './route.js';
-import { Action, Dialog, Field, TextArea } from './widgets.js';
+import { Field, TextArea } from './widgets.js';
 
 export function StartRun({ pipeline }: { readonly pipeline: string }): JSX.Element {
-  // The view's default pipeline can change while you type.
-  const [chosen, setChosen] = useState<string | null>(null);
   return (
-    <>
-      <button type="button" class="main" onClick={() => setChosen(pipeline)}>
-        Start a run
-      </button>
-      {chosen !== null && (
-        <Dialog title={`Start a run of ${chosen}`} onClose={() => setChosen(null)}>
-          <StartForm pipeline={chosen} />
-        </Dialog>
-      )}
-    </>
+    <Opener label="Start a run" title={`Start a run of ${pipeline}`} look="main">
+      {() => <StartForm pipeline={pipeline} />}
+    </Opener>
   );
 }
 
-/** A draft keeps its id until you edit it. So a double click, or another click after a lost response, counts once. */
+/** A draft keeps its id until you edit it. So its run is started once, whichever process gets a repeat. */
 function StartForm({ pipeline }: { readonly pipeline: string }): JSX.Element {
   const [draft, setDraft] = useState(() => ({ id: newId(), key: '', data: '', replace: false }));
   const [refused, setRefused] = useState<StartResponse | null>(null);
@@ -35,11 +27,11 @@ function StartForm({ pipeline }: { readonly pipeline: string }): JSX.Element {
     edit({ key, replace: false });
     setRefused(null);
   };
-  const start = async (): Promise<void> => {
+  const start = async (send: Send): Promise<void> => {
     const { id, key, data, replace } = draft;
     const event = data.trim() === '' ? {} : { data: parseData(data) };
     const params = { pipeline, id, key: key.trim() || undefined, event, replace };
-    const response = await ask<StartResponse>('runs.start', params);
+    const response = await send<StartResponse>('runs.start', params);
     if (response.existing === undefined) go('key', { key: response.key });
     else setRefused(response);
   };
@@ -71,9 +63,4 @@ function StartForm({ pipeline }: { readonly pipeline: string }): JSX.Element {
 function adviceFor({ isOpen, canReplace }: NonNullable<StartResponse['existing']>): string {
   if (canReplace) return 'Choose another key, or tick this box and start again.';
   return isOpen ? 'Choose another key.' : 'Choose another key: without restart, a workflow runs each key once.';
-}
-
-/** `randomUUID` is missing on a page without TLS. */
-function newId(): string {
-  return `page-${Array.from(crypto.getRandomValues(new Uint32Array(3)), (part) => part.toString(36)).join('')}`;
 }

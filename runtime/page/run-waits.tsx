@@ -2,9 +2,10 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { ask } from './api.js';
+import { Action, Opener, Repair, type Send } from './action.js';
 import { parseData } from './publish.js';
-import { distanceText, Repair, TextArea } from './widgets.js';
+import type { Step } from './run-step.js';
+import { distanceText, TextArea } from './widgets.js';
 
 export interface RunAddress {
   readonly pipeline: string;
@@ -14,29 +15,47 @@ export interface RunAddress {
 
 interface SendProps {
   readonly to: RunAddress;
-  readonly type: string;
-  readonly match: object | undefined;
+  readonly wait: Step;
   readonly isHeld: boolean;
 }
 
-export function SendEvent({ to, type, match, isHeld }: SendProps): JSX.Element {
-  const [typed, setData] = useState<string | null>(null);
-  const data = typed ?? (match === undefined ? '' : JSON.stringify(match, null, 2));
-  const send = async (): Promise<void> => {
-    const event = { type, partitionkey: to.key, data: data.trim() === '' ? undefined : parseData(data) };
-    await ask('events.produce', { topic: to.topic, events: [event] });
+export function SendEvent(props: SendProps): JSX.Element {
+  return (
+    <Opener label="Send event" look="small">
+      {(close) => <SendForm {...props} onDone={close} />}
+    </Opener>
+  );
+}
+
+function SendForm({
+  to: { pipeline, topic, key },
+  wait,
+  isHeld,
+  onDone,
+}: SendProps & { onDone: () => void }): JSX.Element {
+  const { name: type, match, nth, startedAtMs } = wait;
+  const [data, setData] = useState(match === undefined ? '' : JSON.stringify(match, null, 2));
+  const publish = async (send: Send): Promise<void> => {
+    const event = data.trim() === '' ? {} : { data: parseData(data) };
+    await send('runs.send', { pipeline, key, type, event, wait: { nth, startedAtMs } });
+    onDone();
   };
   return (
-    <Repair label="Send event" act={send}>
-      <p>
-        This publishes <b>{type}</b> for <b>{to.key}</b> to the topic {to.topic}, whose other readers get it too.{' '}
-        {isHeld
-          ? 'The run is held, and may not continue before you retry it.'
-          : 'The run continues with its next step.'}{' '}
-        If the wait has a <code>match</code> or a <code>schema</code>, the data must fit it.
-      </p>
-      <TextArea label="Data, as JSON" placeholder="Optional" value={data} onValue={setData} />
-    </Repair>
+    <>
+      <div class="consequence">
+        <p>
+          This publishes <b>{type}</b> for <b>{key}</b> to the topic {topic}, whose other readers get it too.{' '}
+          {isHeld
+            ? 'The run is held, and may not continue before you retry it.'
+            : 'The run continues with its next step.'}{' '}
+          If the wait has a <code>match</code> or a <code>schema</code>, the data must fit it.
+        </p>
+        <TextArea label="Data, as JSON" placeholder="Optional" value={data} onValue={setData} />
+      </div>
+      <Action kind="main" act={publish}>
+        Send event
+      </Action>
+    </>
   );
 }
 
@@ -53,7 +72,10 @@ export function EndSleep({
 }: WakeProps & { name: string; nth: number | undefined }): JSX.Element {
   const { pipeline, key } = to;
   return (
-    <Repair label="End sleep" act={() => ask('runs.wake', { pipeline, key, sleep: name, nth })}>
+    <Repair
+      label="End sleep"
+      act={(send) => send('runs.wake', { pipeline, key, sleep: name, nth, ifDueAtMs: dueAtMs })}
+    >
       The sleep <b>{name}</b> ends now instead of {distanceText(dueAtMs)}, and the run continues with what follows it.
       If the sleep is a deadline in a race, it wins that race.
     </Repair>
@@ -62,7 +84,7 @@ export function EndSleep({
 
 export function StartNow({ to: { pipeline, key }, dueAtMs }: WakeProps): JSX.Element {
   return (
-    <Repair label="Start now" act={() => ask('runs.wake', { pipeline, key })}>
+    <Repair label="Start now" act={(send) => send('runs.wake', { pipeline, key, ifDueAtMs: dueAtMs })}>
       The run of <b>{key}</b> begins as soon as it has a slot, instead of {distanceText(dueAtMs)}.
     </Repair>
   );

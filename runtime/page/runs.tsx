@@ -6,7 +6,7 @@ import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
 import type { RunCounts } from '#runtime/app/api/requests/run-requests.js';
 import type { Groups } from '#runtime/app/api/requests/run-search.js';
-import { ask } from './api.js';
+import { Action, type Send } from './action.js';
 import { Findings } from './health.js';
 import { KeyLink } from './key-search.js';
 import { Unlabeled } from './old-runs.js';
@@ -17,7 +17,7 @@ import { ChangeMany, RunActions } from './run-actions.js';
 import { NOT_STARTED, PhaseBadge, PhaseTiles, stepText, useOverviews } from './run-phases.js';
 import { StartRun } from './run-start.js';
 import { NextStarts } from './schedules.js';
-import { Action, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
+import { durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
 
 const PAGE = 50;
 const REPEAT = { everyMs: 2000 };
@@ -59,6 +59,7 @@ export function RunsView({ params, dashboard, refresh }: ViewProps): JSX.Element
     .filter(({ name, stall }) => name === pipeline || stall?.cause === 'loading')
     .flatMap(({ name, findings }) => findings.map((one) => ({ ...one, pipeline: name })))
     .filter(({ tab }) => tab !== 'problems');
+  const absences = dashboard?.findings.filter(({ code }) => code === 'no-worker' || code === 'no-handler') ?? [];
   return (
     <>
       <Heading title="Runs">
@@ -72,13 +73,13 @@ export function RunsView({ params, dashboard, refresh }: ViewProps): JSX.Element
         </p>
       )}
       {pipeline !== undefined && <NextStarts pipeline={pipeline} />}
-      {holdUps.length > 0 && (
+      {absences.length + holdUps.length > 0 && (
         <div class="card summary">
-          <Findings findings={holdUps} linkable={dashboard?.pipelines} />
+          <Findings findings={[...absences, ...holdUps]} linkable={dashboard?.pipelines} />
         </div>
       )}
       {pipeline === undefined ? (
-        <p class="card empty">No runs yet. They appear here once your app has a workflow or a job.</p>
+        <p class="card empty">No running worker has a workflow or a job, so no runs can be shown.</p>
       ) : (
         <Runs
           key={pipeline}
@@ -94,9 +95,14 @@ export function RunsView({ params, dashboard, refresh }: ViewProps): JSX.Element
 /** Like a handle's `pause`: no job or step begins, but starts, cancels and retries are still handled. */
 function PauseQueue({ card, onDone }: { readonly card: PipelineCard; readonly onDone: () => void }): JSX.Element {
   const { name: pipeline, state, tasks } = card;
-  if (state === 'paused' || tasks?.isPaused)
-    return <Action act={() => ask('pipelines.resume', { pipeline }).then(onDone)}>Resume queue</Action>;
-  return <Action act={() => ask('pipelines.pause', { pipeline, only: 'tasks' }).then(onDone)}>Pause queue</Action>;
+  const isPaused = state === 'paused' || tasks?.isPaused === true;
+  const toggle = (send: Send) =>
+    isPaused ? send('pipelines.resume', { pipeline }) : send('pipelines.pause', { pipeline, only: 'tasks' });
+  return (
+    <Action key={`${pipeline} ${isPaused}`} act={(send) => toggle(send).then(onDone)}>
+      {isPaused ? 'Resume queue' : 'Pause queue'}
+    </Action>
+  );
 }
 
 interface RunsProps {

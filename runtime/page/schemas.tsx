@@ -1,10 +1,9 @@
 /** The subjects of the schema registry, with their versions and the topics that use them. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import type { SubjectReport } from '#runtime/app/api/requests/subjects.js';
 import { useAnswer } from './requests.js';
-import { go, linkTo, type ViewProps } from './route.js';
+import { go, linkTo, useAddress, type ViewProps } from './route.js';
 import { Badge, Facts, Field, Heading, Pending, pretty, Table, Text } from './widgets.js';
 
 const SHOWN = 500;
@@ -12,7 +11,7 @@ const FORMATS: Readonly<Record<string, string>> = { AVRO: 'Avro', PROTOBUF: 'Pro
 
 export function SchemasView({ params }: ViewProps): JSX.Element {
   const { subject } = params;
-  const [filter, setFilter] = useState('');
+  const [filter, setFilter] = useAddress('filter');
   const { answer, problem } = useAnswer<readonly SubjectReport[]>('events.subjects', {}, { everyMs: 10_000 });
   const chosen = answer?.find((one) => one.subject === subject && one.registry === null);
   if (chosen !== undefined) return <Subject report={chosen} version={params.version} />;

@@ -1,18 +1,17 @@
 /** The clients connected to each replica. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import type { ReplicaConnections } from '#runtime/app/services/ensemble/ensemble.js';
 import { Ephemerals, peerText } from './lock.js';
 import { useAnswer } from './requests.js';
-import type { ViewProps } from './route.js';
+import { useAddress } from './route.js';
 import { Badge, Field, Heading, Pending, Table, When } from './widgets.js';
 
 const SHOWN = 500;
 
-export function SessionsView({ params }: ViewProps): JSX.Element {
+export function SessionsView(): JSX.Element {
   const { answer, problem } = useAnswer<readonly ReplicaConnections[]>('sessions.list', {}, { everyMs: 5000 });
-  const [find, setFind] = useState(params.find ?? '');
+  const [find, setFind] = useAddress('find');
   const all = answer?.flatMap(({ replica, connections }) => connections.map((one) => ({ replica, ...one }))) ?? [];
   const found = all.filter(({ session, peer, ephemerals }) =>
     [session, peer, ...ephemerals].some((text) => text.includes(find)),

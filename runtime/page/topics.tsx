@@ -4,22 +4,23 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Dashboard } from '#runtime/app/api/page-server/dashboard.js';
 import type { TopicReport } from '#runtime/app/api/requests/event-requests.js';
+import { Opener } from './action.js';
 import { Events, LinkedEvent } from './events.js';
 import { isReader } from './health.js';
 import { Damage } from './pipelines.js';
 import { Publish } from './publish.js';
 import { useAnswer } from './requests.js';
-import { linkTo, type ViewProps } from './route.js';
+import { linkTo, useAddress, type ViewProps } from './route.js';
 import { Badge, bytesText, countText, Dialog, durationText, Field, Heading, Pending, Table } from './widgets.js';
 
 const SHOWN = 500;
 
 export function TopicsView({ dashboard, params }: ViewProps): JSX.Element {
   const { answer, problem, again } = useAnswer<readonly TopicReport[]>('events.topics', {}, { everyMs: 5000 });
-  const [filter, setFilter] = useState('');
+  const [filter, setFilter] = useAddress('filter');
   const chosen = answer?.find(({ topic }) => topic === params.topic);
   if (chosen !== undefined)
-    return <Topic key={JSON.stringify(params)} report={chosen} dashboard={dashboard} refresh={again} params={params} />;
+    return <Topic key={chosen.topic} report={chosen} dashboard={dashboard} refresh={again} params={params} />;
   const found = answer?.filter(({ topic }) => topic.toLowerCase().includes(filter.toLowerCase())) ?? [];
   const isMissing = answer !== null && params.topic !== undefined;
   return (
@@ -60,26 +61,27 @@ export function TopicsView({ dashboard, params }: ViewProps): JSX.Element {
 
 function Topic({ report, dashboard, refresh, params }: ViewProps & { readonly report: TopicReport }): JSX.Element {
   const { topic, log, count } = report;
-  const [dialog, setDialog] = useState<'publish' | 'partitions' | null>(null);
+  const [showsPartitions, setShowsPartitions] = useState(false);
   const [published, setPublished] = useState(0);
   const readers = readersOf(topic, dashboard);
-  const isLinked = log === null && report.flow?.guarantee === 'at-least-once' && params.field === 'id';
-  const onPublished = (): void => {
-    setDialog(null);
-    setPublished(published + 1);
+  const isLinked =
+    log === null && report.flow?.guarantee === 'at-least-once' && params.field === 'id' && 'search' in params;
+  const onPublished = (close: () => void) => (): void => {
+    close();
+    setPublished((last) => last + 1);
     refresh();
   };
   return (
     <>
       <Heading title={topic} parent={{ title: 'Topics', href: linkTo('topics') }} badge={<Storage report={report} />}>
         {log !== null && (
-          <button type="button" onClick={() => setDialog('partitions')}>
+          <button type="button" onClick={() => setShowsPartitions(true)}>
             {countText(log.partitions.length, 'partition')}
           </button>
         )}
-        <button type="button" class="main" onClick={() => setDialog('publish')}>
-          Publish event
-        </button>
+        <Opener label="Publish event" title={`Publish to ${topic}`} look="main">
+          {(close) => <Publish topic={topic} onDone={onPublished(close)} />}
+        </Opener>
       </Heading>
       <p class="subtitle">
         {count === null
@@ -95,15 +97,10 @@ function Topic({ report, dashboard, refresh, params }: ViewProps & { readonly re
       {isLinked ? (
         <LinkedEvent topic={topic} params={params} />
       ) : (
-        <Events topic={topic} partitions={log?.partitions.length ?? null} params={params} published={published} />
+        <Events topic={topic} partitions={log?.partitions.length ?? null} published={published} />
       )}
-      {dialog === 'publish' && (
-        <Dialog title={`Publish to ${topic}`} onClose={() => setDialog(null)}>
-          <Publish topic={topic} onDone={onPublished} />
-        </Dialog>
-      )}
-      {dialog === 'partitions' && (
-        <Dialog title={`Partitions of ${topic}`} onClose={() => setDialog(null)}>
+      {showsPartitions && (
+        <Dialog title={`Partitions of ${topic}`} onClose={() => setShowsPartitions(false)}>
           <Table
             caption="Partitions"
             heads={['Partition', 'Owner', 'First offset', 'Next offset']}

@@ -1,13 +1,14 @@
 /** A znode with its children, in pages, now or at a past moment. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { type Changes, type Children, stream } from './api.js';
 import { FoldedLock } from './lock.js';
 import { useAnswer } from './requests.js';
-import { go, linkTo, type ViewProps } from './route.js';
-import { Action, Badge, bytesText, Field, Heading, Pending, Table, timeText, When } from './widgets.js';
-import { childOf, isEphemeral, ZnodeDetails } from './znode.js';
+import { go, linkTo, useAddress, type ViewProps } from './route.js';
+import { Badge, Button, bytesText, Field, Heading, Pending, Table, timeText, When } from './widgets.js';
+import { isEphemeral, ZnodeDetails } from './znode.js';
+import { childOf } from './znode-changes.js';
 
 const PAGE = 100;
 
@@ -19,7 +20,7 @@ export function TreeView({ params }: ViewProps): JSX.Element {
       <Heading title="Znodes" />
       <Breadcrumbs path={path} at={at} />
       <PastSlider path={path} at={at} />
-      <Search path={path} />
+      <Search key={path} path={path} />
       <div class="columns">
         <section aria-label="Children">
           <ChildList key={path} path={path} at={at} />
@@ -56,10 +57,10 @@ function Breadcrumbs({ path, at }: { readonly path: string; readonly at: number 
 
 function ChildList({ path, at }: { readonly path: string; readonly at: number | null }): JSX.Element {
   const [from, setFrom] = useState(0);
-  const [filter, setFilter] = useState('');
+  const [filter, setFilter] = useAddress('filter');
   const [isUnfolded, setUnfolded] = useState(false);
   const question = { path, from, limit: PAGE, ...(at === null ? {} : { at }), ...(filter === '' ? {} : { filter }) };
-  const { answer, problem } = useAnswer<Children>('znodes.children', question);
+  const { answer, problem } = useAnswer<Children>('znodes.children', question, { everyMs: at === null ? 2000 : 0 });
   const find = (text: string): void => {
     setFilter(text);
     setFrom(0);
@@ -78,6 +79,7 @@ function ChildList({ path, at }: { readonly path: string; readonly at: number | 
           heads={at === null ? ['Name', 'Data', 'Children', 'Changed'] : ['Name']}
           numbers={[1, 2]}
           empty="None."
+          keys={answer.children.map(({ name }) => name)}
           rows={answer.children.map(({ name, stat }) => {
             const link = (
               <a key="name" href={linkTo('tree', { path: childOf(path, name), at })}>
@@ -115,7 +117,7 @@ function ChildList({ path, at }: { readonly path: string; readonly at: number | 
 type Piece = { readonly type: 'match'; readonly path: string } | { readonly type: 'end'; readonly isWhole: boolean };
 
 function Search({ path }: { readonly path: string }): JSX.Element {
-  const [text, setText] = useState('');
+  const [text, setText] = useAddress('search');
   const [found, setFound] = useState<readonly string[] | null>(null);
   const [isWhole, setWhole] = useState(true);
   const search = async (): Promise<void> => {
@@ -127,13 +129,18 @@ function Search({ path }: { readonly path: string }): JSX.Element {
     }
     setFound(paths);
   };
+  // You have come back to a search.
+  const [isResumed] = useState(text !== '');
+  useEffect(() => {
+    if (isResumed) search().catch(() => setFound(null));
+  }, []);
   return (
-    <details class="search">
+    <details class="search" open={isResumed}>
       <summary>Search below {path}</summary>
       <Field label="Filter by name" type="search" value={text} onValue={setText} />
-      <Action act={search} disabled={text === ''}>
+      <Button run={search} disabled={text === ''}>
         Search
-      </Action>
+      </Button>
       {found !== null && (
         <Table
           caption="Znodes that were found"

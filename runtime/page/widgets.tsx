@@ -12,30 +12,38 @@ export function Problem({ text }: { readonly text: string | null }): JSX.Element
   );
 }
 
-interface ActionProps {
-  readonly act: () => Promise<unknown>;
-  readonly kind?: 'plain' | 'main' | 'danger';
+export type Kind = 'plain' | 'main' | 'danger';
+
+interface ButtonProps {
+  readonly run: () => Promise<unknown>;
+  readonly kind?: Kind;
   readonly disabled?: boolean;
   readonly children: ComponentChildren;
 }
 
-/** A button that sends a request, and shows its error beside it. */
-export function Action({ act, kind = 'plain', disabled = false, children }: ActionProps): JSX.Element {
+/** A button that waits for its work, and shows its error beside it. For a change, use `Action`. */
+export function Button({ run, kind = 'plain', disabled = false, children }: ButtonProps): JSX.Element {
   const [problem, setProblem] = useState<string | null>(null);
   const [isBusy, setBusy] = useState(false);
-  const run = async (): Promise<void> => {
+  // The button is disabled only by the next render.
+  const hasBegun = useRef(false);
+  const onClick = async ({ detail: clicks }: MouseEvent): Promise<void> => {
+    // The second click of a double click may hit a button that the first has moved here.
+    if (clicks > 1 || hasBegun.current) return;
+    hasBegun.current = true;
     setBusy(true);
     setProblem(null);
     try {
-      await act();
+      await run();
     } catch (error) {
       setProblem(wordsOf(error));
     }
+    hasBegun.current = false;
     setBusy(false);
   };
   return (
     <>
-      <button type="button" class={kind} disabled={disabled || isBusy} onClick={() => void run()}>
+      <button type="button" class={kind} disabled={disabled || isBusy} onClick={onClick}>
         {children}
       </button>
       <Problem text={problem} />
@@ -240,9 +248,9 @@ export function countText(count: number, noun: string): string {
   return `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-/** A user's number, which may be tiny. */
+/** A user's number, as it is: it may be a year, an id, or just below a limit. */
 export function numberText(value: number | null): string {
-  return value?.toLocaleString(undefined, Math.abs(value) < 1 ? { maximumSignificantDigits: 3 } : {}) ?? '–';
+  return String(value ?? '–');
 }
 
 export function rateText(rate: number | null): string {
@@ -270,13 +278,28 @@ export function distanceText(ms: number): string {
   return leftMs > 0 ? `in ${durationText(leftMs)}` : `${durationText(-leftMs)} ago`;
 }
 
-/** Indents the text if it is JSON. */
+/** A string, a bracket or a separator, or anything else up to the next of those. */
+const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|[[{]\s*[\]}]|[[\]{},:]|[^\s"[\]{},:]+/g;
+
+/** Indents the text if it is JSON. It changes only white space, because parsing would round numbers and drop repeated names. */
 export function pretty(text: string): string {
   try {
-    return JSON.stringify(JSON.parse(text), null, 2);
+    JSON.parse(text);
   } catch {
     return text;
   }
+  let depth = 0;
+  const newLine = (change: number): string => {
+    depth += change;
+    return `\n${'  '.repeat(Math.min(depth, 40))}`;
+  };
+  const indented = (token: string): string => {
+    if (token === '{' || token === '[') return token + newLine(1);
+    if (token === '}' || token === ']') return newLine(-1) + token;
+    if (token === ',') return token + newLine(0);
+    return token === ':' ? ': ' : token;
+  };
+  return (text.match(JSON_TOKEN) ?? []).map(indented).join('');
 }
 
 export function Text({ text, label }: { readonly text: string; readonly label: string }): JSX.Element {
@@ -285,7 +308,7 @@ export function Text({ text, label }: { readonly text: string; readonly label: s
       <section aria-label={label} tabIndex={0}>
         <pre>{text}</pre>
       </section>
-      {isSecureContext && <Action act={() => navigator.clipboard.writeText(text)}>Copy</Action>}
+      {isSecureContext && <Button run={() => navigator.clipboard.writeText(text)}>Copy</Button>}
     </div>
   );
 }
@@ -313,38 +336,18 @@ export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
   );
 }
 
-interface RepairProps {
+interface CheckProps {
   readonly label: string;
-  /** The label of the confirming button. Default: `label`. */
-  readonly confirm?: string;
-  readonly kind?: 'main' | 'danger';
-  readonly act: () => Promise<unknown>;
-  readonly onOpen?: () => void;
-  /** What it will do. */
-  readonly children: ComponentChildren;
+  readonly isOn: boolean;
+  readonly onChange: (isOn: boolean) => void;
 }
 
-/** A button for a change. It asks first, and shows a refusal in its dialog. */
-export function Repair({ label, confirm = label, kind = 'main', act, onOpen, children }: RepairProps): JSX.Element {
-  const [isOpen, setOpen] = useState(false);
-  const open = (): void => {
-    onOpen?.();
-    setOpen(true);
-  };
+export function Check({ label, isOn, onChange }: CheckProps): JSX.Element {
   return (
-    <>
-      <button type="button" class={kind === 'danger' ? 'small danger' : 'small'} onClick={open}>
-        {label}
-      </button>
-      {isOpen && (
-        <Dialog title={label} onClose={() => setOpen(false)}>
-          <div class="consequence">{children}</div>
-          <Action kind={kind} act={() => act().then(() => setOpen(false))}>
-            {confirm}
-          </Action>
-        </Dialog>
-      )}
-    </>
+    <label class="check">
+      <input type="checkbox" checked={isOn} onChange={({ currentTarget }) => onChange(currentTarget.checked)} />
+      {label}
+    </label>
   );
 }
 

@@ -2,14 +2,15 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { type Acl, ApiError, ask, type Mark, type Stat, urlOf, type Znode } from './api.js';
+import { Offer } from './action.js';
+import { type Mark, type Stat, urlOf, type Znode } from './api.js';
 import { useAnswer } from './requests.js';
-import { go, linkTo } from './route.js';
-import { Action, bytesText, Dialog, Field, Pending, Problem, pretty, Table, Text, TextArea, When } from './widgets.js';
+import { linkTo } from './route.js';
+import { bytesText, Pending, Problem, pretty, Table, Text, When } from './widgets.js';
+import { AclEditor, DataEditor, TreeChanges } from './znode-changes.js';
+import { ZnodeHistory } from './znode-history.js';
 
-export function childOf(path: string, name: string): string {
-  return path === '/' ? `/${name}` : `${path}/${name}`;
-}
+const EVERY_MS = 2000;
 
 export function isEphemeral(owner: string): boolean {
   return Number(owner) !== 0;
@@ -21,31 +22,45 @@ interface ZnodeView {
 }
 
 export function ZnodeDetails({ path, at }: ZnodeView): JSX.Element {
-  const { answer, problem, again } = useAnswer<Znode>('znodes.read', { path, ...(at === null ? {} : { at }) });
+  const repeat = { everyMs: at === null ? EVERY_MS : 0 };
+  const { answer, problem, again } = useAnswer<Znode>('znodes.read', { path, at: at ?? undefined }, repeat);
   if (answer === null) return <Pending answer={answer} problem={problem} />;
+  const { mzxid, pzxid, aversion } = answer.stat;
   return (
     <>
       <h2>Data</h2>
+      <Problem text={problem && `This is out of date: ${problem}`} />
       <Data znode={answer} isPast={at !== null} onChanged={again} />
-      {at === null && <Changes znode={answer} />}
+      {at === null && <TreeChanges path={path} />}
+      {at === null && <ZnodeHistory znode={answer} onChanged={again} />}
       <Numbers stat={answer.stat} />
-      {answer.acl !== null && <AclEditor acl={answer.acl} znode={answer} onChanged={again} />}
+      {answer.acl !== null && <Permissions znode={answer} onChanged={again} />}
       {at === null && <Watchers path={path} />}
-      {at === null && <Blame path={path} />}
+      {at === null && <Blame key={`${mzxid} ${pzxid} ${aversion}`} path={path} />}
     </>
   );
 }
 
+/** The znode as it was when you began to edit it, or null. */
+function useEdited(onChanged: () => void) {
+  const [edited, edit] = useState<Znode | null>(null);
+  const onClose = (): void => {
+    edit(null);
+    onChanged();
+  };
+  return { edited, edit, onClose };
+}
+
 function Data({ znode, isPast, onChanged }: { znode: Znode; isPast: boolean; onChanged: () => void }): JSX.Element {
   const { path, data, encoding, isCut, stat } = znode;
-  const [draft, setDraft] = useState<string | null>(null);
+  const { edited, edit, onClose } = useEdited(onChanged);
   const isText = encoding === 'utf8' || data === null;
   const download = (
     <a href={urlOf(`data?path=${encodeURIComponent(path)}`)} download>
       Download {bytesText(stat.dataLength)}
     </a>
   );
-  if (draft !== null) return <Editor {...{ path, stat, draft, setDraft, onChanged }} />;
+  if (edited !== null) return <DataEditor znode={edited} onClose={onClose} />;
   return (
     <>
       {data === null || data === '' ? (
@@ -53,111 +68,20 @@ function Data({ znode, isPast, onChanged }: { znode: Znode; isPast: boolean; onC
       ) : (
         <Text label="Data" text={isText ? pretty(data) : data} />
       )}
+      <Problem text={znode.problem ? `Its readers refuse this value: ${znode.problem}` : null} />
       {encoding === 'base64' && <p class="quiet">Binary data, shown in base64.</p>}
       {isCut && <p class="quiet">Only the beginning is shown.</p>}
       <p>
         {!isPast && isText && !isCut && (
-          <button type="button" onClick={() => setDraft(data ?? '')}>
-            Edit
-          </button>
+          <Offer>
+            <button type="button" onClick={() => edit(znode)}>
+              Edit
+            </button>
+          </Offer>
         )}{' '}
         {!isPast && download}
       </p>
     </>
-  );
-}
-
-interface EditorProps {
-  readonly path: string;
-  readonly stat: Stat;
-  readonly draft: string;
-  readonly setDraft: (draft: string | null) => void;
-  readonly onChanged: () => void;
-}
-
-/** Saves only if the version has not changed. Otherwise it shows the new data first. */
-function Editor({ path, stat, draft, setDraft, onChanged }: EditorProps): JSX.Element {
-  const [version, setVersion] = useState(stat.version);
-  const [theirs, setTheirs] = useState<string | null>(null);
-  const save = async (): Promise<void> => {
-    try {
-      await ask('znodes.write', { path, data: draft, version });
-      setDraft(null);
-      onChanged();
-    } catch (error) {
-      if (!(error instanceof ApiError) || error.code !== 'BAD_VERSION') throw error;
-      const found = await ask<Znode>('znodes.read', { path });
-      setTheirs(found.data ?? '');
-      setVersion(found.stat.version);
-    }
-  };
-  return (
-    <>
-      <TextArea label={`Data of ${path}`} value={draft} onValue={setDraft} />
-      {theirs !== null && (
-        <>
-          <Problem text="Another client has changed this znode in the meantime. Its new data is below; save again to replace it." />
-          <Text label="Current data" text={theirs} />
-        </>
-      )}
-      <Action kind="main" act={save}>
-        Save
-      </Action>{' '}
-      <button type="button" onClick={() => setDraft(null)}>
-        Cancel
-      </button>
-    </>
-  );
-}
-
-function Changes({ znode }: { readonly znode: Znode }): JSX.Element {
-  const { path, stat } = znode;
-  const [open, setOpen] = useState<'create' | 'delete' | null>(null);
-  const [name, setName] = useState('');
-  const [data, setData] = useState('');
-  const close = (): void => setOpen(null);
-  const create = async (): Promise<void> => {
-    const created = await ask<{ readonly path: string }>('znodes.create', { path: childOf(path, name), data });
-    close();
-    go('tree', { path: created.path });
-  };
-  const remove = async (): Promise<void> => {
-    await ask('znodes.delete', { path, version: -1, recursive: stat.numChildren > 0 });
-    close();
-    go('tree', { path: path.slice(0, path.lastIndexOf('/')) || '/' });
-  };
-  return (
-    <p>
-      <button type="button" onClick={() => setOpen('create')}>
-        New child
-      </button>{' '}
-      {path !== '/' && (
-        <button type="button" class="danger" onClick={() => setOpen('delete')}>
-          Delete
-        </button>
-      )}
-      {open === 'create' && (
-        <Dialog title={`New znode below ${path}`} onClose={close}>
-          <Field label="Name" value={name} onValue={setName} />
-          <TextArea label="Data" value={data} onValue={setData} />
-          <Action kind="main" act={create} disabled={name === ''}>
-            Create
-          </Action>
-        </Dialog>
-      )}
-      {open === 'delete' && (
-        <Dialog title={`Delete ${path}`} onClose={close}>
-          <p>
-            {stat.numChildren === 0
-              ? 'The znode is deleted.'
-              : `The znode is deleted with its ${stat.numChildren.toLocaleString()} children and all below them.`}
-          </p>
-          <Action kind="danger" act={remove}>
-            Delete
-          </Action>
-        </Dialog>
-      )}
-    </p>
   );
 }
 
@@ -196,63 +120,33 @@ function Numbers({ stat }: { readonly stat: Stat }): JSX.Element {
   );
 }
 
-function AclEditor({
-  acl,
-  znode,
-  onChanged,
-}: {
-  acl: readonly Acl[];
-  znode: Znode;
-  onChanged: () => void;
-}): JSX.Element {
-  const [draft, setDraft] = useState<string | null>(null);
-  const save = async (): Promise<void> => {
-    const entries = (draft ?? '').split('\n').filter((line) => line.trim() !== '');
-    await ask('znodes.acl', { path: znode.path, acl: entries.map(parseAcl), version: znode.stat.aversion });
-    setDraft(null);
-    onChanged();
-  };
+function Permissions({ znode, onChanged }: { readonly znode: Znode; readonly onChanged: () => void }): JSX.Element {
+  const { edited, edit, onClose } = useEdited(onChanged);
   return (
     <>
       <h2>ACL</h2>
-      {draft === null ? (
+      {edited === null ? (
         <>
           <Table
             caption="Permissions"
             heads={['Scheme', 'Id', 'Permissions']}
-            rows={acl.map(({ scheme, id, perms }) => [scheme, id, perms])}
+            rows={(znode.acl ?? []).map(({ scheme, id, perms }) => [scheme, id, perms])}
           />
-          <button type="button" onClick={() => setDraft(acl.map(aclText).join('\n'))}>
-            Edit ACL
-          </button>
+          <Offer>
+            <button type="button" onClick={() => edit(znode)}>
+              Edit ACL
+            </button>
+          </Offer>
         </>
       ) : (
-        <>
-          <TextArea label="scheme:id:permissions, one per line" value={draft} onValue={setDraft} />
-          <Action kind="main" act={save}>
-            Save ACL
-          </Action>{' '}
-          <button type="button" onClick={() => setDraft(null)}>
-            Cancel
-          </button>
-        </>
+        <AclEditor znode={edited} onClose={onClose} />
       )}
     </>
   );
 }
 
-function aclText({ scheme, id, perms }: Acl): string {
-  return `${scheme}:${id}:${perms}`;
-}
-
-/** The id is everything between the first colon and the last. */
-function parseAcl(line: string): Acl {
-  const [, scheme = line, id = '', perms = ''] = /^([^:]*):(.*):([^:]*)$/.exec(line.trim()) ?? [];
-  return { scheme, id, perms };
-}
-
 function Watchers({ path }: { readonly path: string }): JSX.Element {
-  const { answer, problem } = useAnswer<readonly string[]>('znodes.watchers', { path });
+  const { answer, problem } = useAnswer<readonly string[]>('znodes.watchers', { path }, { everyMs: 5000 });
   return (
     <>
       <h2>Watched by</h2>

@@ -278,7 +278,7 @@ export class Pipelines {
 
   /** Releases poison events, so that the events behind them continue. @returns how many matched */
   async release(options: ReleaseOptions): Promise<number> {
-    checkOptionNames('release', options, ['pipeline', 'by', 'key', 'partition']);
+    checkOptionNames('release', options, ['pipeline', 'by', 'key', 'partition', 'id']);
     const { pipeline, by = 'retry', ...selection } = options;
     this.#running.lock.checkNotHeld();
     return (await this.#running.named(pipeline).stages.sink?.sink.keys.release(selection, by)) ?? 0;

@@ -33,7 +33,7 @@ async function* follow(
   history.listeners.add(onChange);
   signal.addEventListener('abort', onChange);
   try {
-    for (let reached = since; !signal.aborted; ) {
+    for (let reached = since; !signal.aborted;) {
       const commits = history.after(reached, path).map(({ zxid, timeMs, changes: all }) => {
         const changes = all.filter((change) => isWithin(change.path, path));
         return { zxid, timeMs: changes.length === 0 ? null : timeMs, changes };

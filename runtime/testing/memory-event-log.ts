@@ -90,6 +90,12 @@ export class MemoryEventLog implements EventLogAccess {
     return modelReader(this.#topics.get(name) ?? this.#open(name, kept, 'start'));
   }
 
+  /** The events of each partition. It does not open the topic. */
+  stored(name: string): readonly (readonly CloudEvent[])[] {
+    // `flat` skips holes.
+    return this.#kept.get(name)?.disk.map((events) => events.flat()) ?? [];
+  }
+
   /** For `consume`. A group has one member here, so no partition ever moves. */
   async join(name: string, { group, from = 'start' }: ConsumerOptions, decode: Decode): Promise<MemberSource> {
     const topic = this.#topics.get(name);

@@ -115,12 +115,16 @@ export class ModelTopic implements Propagator {
     watch: () => {},
   };
   readonly rewind: Propagator['rewind'] = {
+    offsetsOf: async (group) => {
+      const stored = this.disk.map((_, at) => this.znodes.json(offsetPathOf(group, this.topic, at)) as Offsets | null);
+      return stored.every((one) => one == null) ? [] : stored.map((one) => one?.offset ?? 0);
+    },
     storedMsOf: ({ partition, offset }, isForeign) =>
       isForeign ? null : (this.#options.cleanup?.partitions[partition]?.timeMsAt(offset) ?? null),
     stampsRecords: async () => false,
     cleanup: async () => {
-      const { cleanup: policy = 'delete', retentionMs = null } = this.#options.cleanup?.settings ?? {};
-      return { policy, retentionMs };
+      const { cleanup: policy = 'delete', retentionMs = null, retentionBytes } = this.#options.cleanup?.settings ?? {};
+      return { policy, retentionMs, hasSizeLimit: retentionBytes != null };
     },
     offsetsAt: async (place) => this.disk.map((_, partition) => this.offsetAt(partition, place)),
     moveGroup: async ({ group, offsets }) => {

@@ -86,5 +86,4 @@ export interface HeldRequest {
 
 /** The link between two replicas, or a client's connections to one replica or all of them. */
 export type TestLink =
-  | { readonly replicas: readonly [number, number] }
-  | { readonly client: ObservableClient; readonly replica?: number };
+  { readonly replicas: readonly [number, number] } | { readonly client: ObservableClient; readonly replica?: number };

@@ -126,7 +126,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     const topic = await open();
     const group = topic.subscribe('checks', 'start');
     await publish(topic, eventsOf(10));
-    for (let taken = 0; taken < 10; ) {
+    for (let taken = 0; taken < 10;) {
       const pulled = await group.pull(3);
       assert.ok(pulled !== null && pulled.length >= 1 && pulled.length <= 3);
       taken += pulled.length;

@@ -6,6 +6,7 @@
 import { type AsyncHook, createHook } from 'node:async_hooks';
 import { Socket } from 'node:net';
 import { countTimers, openHandles } from '../kit/open-handles.ts';
+import { activeResources } from './active-resources.ts';
 
 /** Async resources that take no real time. */
 const INSTANT = new Set(['PROMISE', 'TickObject', 'Microtask', 'Immediate', 'threadkeeper']);
@@ -30,7 +31,7 @@ export class RealWork {
 
   get mayBePending(): boolean {
     if (this.#hasCallBegunAny || countTimers() > this.#runnersTimers) return true;
-    if (process.getActiveResourcesInfo().some((type) => !AMBIGUOUS.has(type))) return true;
+    if (activeResources().some((type) => !AMBIGUOUS.has(type))) return true;
     return openHandles().some((handle) => handle instanceof Socket);
   }
 

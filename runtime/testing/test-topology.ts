@@ -64,6 +64,7 @@ import { historyOf } from './map-history.ts';
 import { mapTree, withChildren } from './map-tree.ts';
 import { MapZnodes } from './map-znodes.ts';
 import { MemoryEventLog } from './memory-event-log.ts';
+import { mergesCatalog } from './merges-catalog.ts';
 import { RunningCalls } from './running-calls.ts';
 import { continuedChance } from './seeded-chance.ts';
 import { withStandIns } from './stand-ins.ts';
@@ -113,6 +114,10 @@ export interface TestTopologyOptions {
    * For how many real milliseconds the clock waits for an attempt that does real I/O, unless the attempt's timeout is shorter. After that,
    * the attempt counts as hanging, and can time out. With 0, the clock never waits. Default 1,000, which `advance` skips if nothing real
    * is under way.
+   *
+   * A job that your test holds back with a promise costs this time once for each pipeline. The clock waits for that pipeline again
+   * once you publish or change something. A step that waits for the virtual clock should pass its `signal` to `clock.wait`, or
+   * that wait counts as real.
    */
   readonly realWaitMs?: number | undefined;
 }
@@ -125,6 +130,15 @@ const OPTIONS = [
 
 /**
  * Starts pipelines for a test. Resolves once they are idle, without advancing the clock.
+ *
+ * It differs from production in these details:
+ * - A short job or an eager task is stored before it runs, so a fault at `commit` meets two commits.
+ * - Retention and compaction follow virtual time, and count uncompressed events. `keepHandledMs` removes nothing, and `events`
+ *   still lists what was removed. A topic keeps at most 1,000,000 events.
+ * - A topic's `schema` goes to the topology's own registry. Without `schema`, its data is not checked.
+ * - The generator `znode-watch` sees `znodes.put` and `znodes.remove` after `advance(0)`.
+ * - Idle time is skipped. Operators tick each virtual second only if one has your own `tick`, an ensemble shares the clock, or a
+ *   call waits for its result.
  * @throws ConfigError or PluginError, like `threadkeeper start`; RangeError for an invalid `seed`, `frameMs`, `realWaitMs` or
  * `eventsMax`; Error if something never becomes idle (see `VirtualClock.advance`). Nothing is left running.
  *
@@ -168,6 +182,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
     pipelines = await startPipelines({
       ...config,
       origin: 'the test',
+      catalog: mergesCatalog(znodes, eventLog, seams),
       znodes,
       watch: (path) => znodes.watch(path),
       znodeSource: znodeHost,
@@ -686,7 +701,7 @@ function parseMarbles(marbles: string): Diagram {
   const ends = text.endsWith('|');
   const end = ends ? text.length - 1 : text.length;
   const frames: string[] = [];
-  for (let at = 0; at < end; ) {
+  for (let at = 0; at < end;) {
     TOKEN.lastIndex = at;
     const token = TOKEN.exec(text);
     if (token === null) {

@@ -14,6 +14,7 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Clock, Ticker } from '../../core/hooks/steps.ts';
 import { SerialQueue } from '../../core/kit/serial-queue.ts';
+import { activeResources, countFileJobs } from './active-resources.ts';
 
 /** The maximum number of pending waits. More are rejected. */
 export const WAITS_MAX = 100_000;
@@ -86,6 +87,7 @@ export class VirtualClock implements Clock {
 
   /** @param startMs  milliseconds since 1970. Default: midnight UTC on 1 January 2024. */
   constructor(startMs = Date.UTC(2024, 0, 1)) {
+    countFileJobs();
     if (!Number.isFinite(startMs))
       throw new RangeError(`expected milliseconds since 1970 as the start of a clock, found ${startMs}`);
     this.#originMs = startMs;
@@ -346,7 +348,7 @@ let sharedTurn: Promise<readonly string[]> | null = null;
 function activeAfterTurn(): Promise<readonly string[]> {
   sharedTurn ??= nextTurn().then(() => {
     sharedTurn = null;
-    return process.getActiveResourcesInfo();
+    return activeResources();
   });
   return sharedTurn;
 }

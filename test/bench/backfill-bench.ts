@@ -10,7 +10,9 @@ import { type BenchOptions, UsageError } from './options.ts';
 import { recordSection } from './record.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
 
-const KEYS: Readonly<Record<Side, number>> = { cost: 100_000, live: 100_000, memory: 5_000_000 };
+const KEYS: Readonly<Record<Side, number>> = { cost: 100_000, live: 100_000, added: 5_000_000, memory: 5_000_000 };
+/** They run once, and only with `--only`. */
+const LONG: readonly string[] = ['added', 'memory'];
 const HEAP_MIB = 256;
 const ROWS: Readonly<Record<keyof Figures, readonly [title: string, aim: string]>> = {
   backfill: ['processor time of a backfill that changes every value, ms', ''],
@@ -21,18 +23,20 @@ const ROWS: Readonly<Record<keyof Figures, readonly [title: string, aim: string]
   samples: ['live events in that figure', ''],
   longest: ['the longest wait of a live event, which is for the switch, ms', 'aim: 5,000'],
   after: ['the ten seconds after the switch, in which the copies on disk are saved, p99, ms', ''],
-  seconds: [`a backfill in a heap of ${HEAP_MIB} MiB, s`, 'floor: it ends'],
+  added: ['the longest wait of a live event while an added table gets the past, ms', 'aim: 5,000'],
+  addedSeconds: ['how long that takes, s', ''],
+  seconds: [`a backfill of shuffled events in a heap of ${HEAP_MIB} MiB, s`, 'floor: it ends'],
   heap: ['the most heap in use meanwhile, MiB', ''],
 };
 
 export async function backfillBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
-  const chosen = (side: Side): boolean => side === options.only || (options.only === '' && side !== 'memory');
-  const sides = (['cost', 'live', 'memory'] as const).filter(chosen);
-  if (sides.length === 0) throw new UsageError(`--only expects cost, live or memory, not "${options.only}"`);
+  const chosen = (side: Side): boolean => side === options.only || (options.only === '' && !LONG.includes(side));
+  const sides = (['cost', 'live', 'added', 'memory'] as const).filter(chosen);
+  if (sides.length === 0) throw new UsageError(`--only expects cost, live, added or memory, not "${options.only}"`);
   const keysOf = (side: Side): number => KEYS[side] / (options.isQuick ? 100 : 1);
   const all: Figures[] = [];
-  for (let run = 0; run < (options.only === 'memory' ? 1 : options.repeats); run += 1)
+  for (let run = 0; run < (LONG.includes(options.only) ? 1 : options.repeats); run += 1)
     for (const side of sides) all.push(await measure(side, keysOf(side), options.directory));
   const rows = Object.entries(ROWS).flatMap(([name, [title, aim]]) => {
     const found = all.flatMap((figures) => figures[name as keyof Figures] ?? []);

@@ -3,30 +3,33 @@
 import { strictEqual } from 'node:assert';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineApp } from 'threadkeeper';
-import { definePipeline } from 'threadkeeper/streams';
+import { definePipeline, type PipelineDefinition, type Stream } from 'threadkeeper/streams';
 import { publish } from './streams/backlogs.ts';
 
-export type Side = 'cost' | 'live' | 'memory';
+export type Side = 'cost' | 'live' | 'added' | 'memory';
 type Delay = 'alone' | 'beside' | 'samples' | 'longest' | 'after';
-export type Figures = Partial<Record<'backfill' | 'reprocess' | 'ratio' | Delay | 'seconds' | 'heap', number>>;
+export type Figures = Partial<
+  Record<'backfill' | 'reprocess' | 'ratio' | Delay | 'added' | 'addedSeconds' | 'seconds' | 'heap', number>
+>;
 
 const LIVE_EVERY_MS = 10;
 /** The copies on disk are saved up to five seconds after a change, and a save of all keys takes some more. */
 const SAVES_MS = 10_000;
 const PROGRESS_EVERY_MS = 10_000;
+const SHUFFLED_FROM_MS = Date.UTC(2024, 0, 1);
 const MIB = 2 ** 20;
 const side = process.argv[2] as Side;
 const keys = Number(process.argv[3]);
-const eventsPerKey = side === 'memory' ? 1 : 5;
+const eventsPerKey = side === 'memory' || side === 'added' ? 1 : 5;
 /** Raising it stands for a deploy that changes every value. */
 let factor = 1;
 
-const totals = definePipeline('totals', (from) =>
-  from('numbers')
-    .scan((total, _, { key }) => total + (key === 'live' ? 1 : factor), 0)
-    .keep(),
-);
-const app = defineApp({ handlers: [totals], env: {}, log: (level, text) => console.error(level, text) });
+const keepTotals = (numbers: Stream<unknown>) =>
+  numbers.scan((total, _, { key }) => total + (key === 'live' ? 1 : factor), 0).keep();
+const totals = definePipeline('totals', (from) => keepTotals(from('numbers')));
+const appOf = (definition: PipelineDefinition) =>
+  defineApp({ handlers: [definition], env: {}, log: (level, text) => console.error(level, text) });
+let app = appOf(totals);
 
 async function checkLastKey(): Promise<void> {
   strictEqual(await app.stateOf(totals, `key-${keys - 1}`), eventsPerKey * factor);
@@ -106,6 +109,24 @@ async function live(): Promise<Figures> {
   return { alone: p99(alone), beside: p99(before), samples: before.length, longest, after: p99(after) };
 }
 
+/** A deploy adds a table, and live events go to the older one. The first trip ends the wait for the start, which is not the backfill's. */
+async function added(): Promise<Figures> {
+  const withCounts = definePipeline('totals', (from) => {
+    const numbers = from('numbers');
+    keepTotals(numbers);
+    numbers.scan((count) => count + 1, 0, { name: 'count' }).keep({ name: 'counts' });
+  });
+  await app.stop();
+  app = appOf(withCounts);
+  await app.start();
+  await tripsDuring(() => pause(2 * LIVE_EVERY_MS));
+  const startMs = performance.now();
+  const trips = await tripsDuring(() => Promise.all([app.catchUp('totals'), pause(100)]));
+  const addedSeconds = (performance.now() - startMs) / 1000;
+  strictEqual(await app.stateOf('totals/counts', `key-${keys - 1}`), 1);
+  return { added: percentileOf(trips, 1), addedSeconds };
+}
+
 async function memory(): Promise<Figures> {
   let heapBytes = process.memoryUsage().heapUsed;
   const timer = setInterval(() => (heapBytes = Math.max(heapBytes, process.memoryUsage().heapUsed)), 100);
@@ -128,8 +149,14 @@ async function showProgress(): Promise<void> {
 
 await app.start();
 const progress = side === 'memory' ? setInterval(showProgress, PROGRESS_EVERY_MS) : undefined;
-await publish(app, 'numbers', eventsPerKey * keys, (at) => ({ type: 'n', partitionkey: `key-${at % keys}`, data: 1 }));
+await publish(app, 'numbers', eventsPerKey * keys, (at) => ({
+  type: 'n',
+  partitionkey: `key-${at % keys}`,
+  data: 1,
+  // The floor holds for shuffled input, which the backfill has to sort on disk.
+  ...(side === 'memory' && { time: new Date(SHUFFLED_FROM_MS + ((at * 7_368_787) % keys) * 1000).toISOString() }),
+}));
 await app.catchUp('totals');
-console.log(JSON.stringify(await { cost, live, memory }[side]()));
+console.log(JSON.stringify(await { cost, live, added, memory }[side]()));
 clearInterval(progress);
 await app.stop();

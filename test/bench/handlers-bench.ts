@@ -95,18 +95,20 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   const head = ['work', 'ours, per second', 'BullMQ', 'ours, p50 ms', 'BullMQ', 'ours, p99 ms', 'BullMQ'];
   const table = all.map(({ row, ours, theirs }) => {
     const both = (figure: keyof Sample, isMeant: boolean): string[] =>
-      [ours, theirs].map((samples) =>
-        isMeant && samples.length > 0 ? showSpread(spreadOf(samples.map((one) => one[figure]))) : '',
-      );
+      [ours, theirs].map((samples) => showSpread(spreadOf(isMeant ? samples.map((one) => one[figure]) : [])));
     const isPaced = row.perSecond !== undefined;
     return [row.name, ...both('perSecond', !isPaced), ...both('p50Ms', isPaced), ...both('p99Ms', isPaced)];
   });
+  // Only a paced row has latencies, in the last four columns.
+  const hasLatency = rows.some(({ perSecond }) => perSecond !== undefined);
+  const shown = [head, ...table].map((cells) => (hasLatency ? cells : cells.slice(0, -4)));
   const load = [
     '- Ours: a plugin on one pool thread, over `log` with its defaults. BullMQ 6: a worker in the same process, on Redis with `appendfsync always`. Both have the same concurrency',
     ...(rows.some(({ isJob }) => isJob) ? [JOB_METHOD] : []),
-    `- ${PUBLISHERS} publishers of single events, each with its own key; ${options.seconds} s for each row. Latency is from the publish to the handler's end, without its own wait`,
+    `- ${PUBLISHERS} publishers of single events, each with its own key; ${options.seconds} s for each row`,
+    ...(hasLatency ? ["- Latency is from the publish to the handler's end, without its own wait"] : []),
   ].join('\n');
-  const text = ['## Handlers beside BullMQ', showConditions(taken), load, markdownTable([head, ...table])].join('\n\n');
+  const text = ['## Handlers beside BullMQ', showConditions(taken), load, markdownTable(shown)].join('\n\n');
   process.stdout.write(`${text}\n`);
   writeSamples('handlers', { conditions: taken, all });
   if (options.record) recordSection('handlers', text);

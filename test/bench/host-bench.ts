@@ -56,7 +56,8 @@ function* columnsFor(options: BenchOptions): Generator<Column> {
     for (const [name, { kind, path }] of sidesFor(options)) {
       for (const ownThread of name === 'ours' ? threads : [false]) {
         const title = `${ownThread ? '`ownThread`' : name}, ${size.toLocaleString('en')}`;
-        yield { title, checkout: kind === 'checkout' ? path : null, ownThread, parts, size, figures: new Map() };
+        const checkout = kind === 'checkout' ? path : null;
+        yield { title, checkout, ownThread, parts, size, warmJobs: options.warmJobs, figures: new Map() };
       }
     }
   }

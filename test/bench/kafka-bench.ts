@@ -92,7 +92,7 @@ async function measure(
 /** Produces at full speed for at least `seconds`. @returns the last rate, because the tools take a count and no duration */
 async function warmUp(addresses: string, { name: topic, bytes }: Row, seconds: number): Promise<number> {
   let perSecond = EQUAL_RATE;
-  for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs;) {
     // A very short run would mostly measure the producer's own start.
     const runSeconds = Math.max((endMs - performance.now()) / 1000, seconds / 4);
     const records = 2 * Math.ceil((perSecond * runSeconds) / 2);

@@ -10,10 +10,9 @@ import { recordSection, writeSamples } from './record.ts';
 import { installRestate, restateSide } from './rivals/restate.ts';
 import { markdownTable, showNumber, showSpread, spreadOf } from './spread.ts';
 
-const LOAD = [
-  "- A request adds to its key's counter and gets the sum, over HTTP with keep-alive. All sides sync to disk",
-  '- Ours has its defaults, and the handler on a pool thread. Restate 1.8 has 4 partitions; its CPU time and memory include the process with its handlers',
-].join('\n');
+const REQUESTS = "- A request adds to its key's counter and gets the sum. Our handler runs on a pool thread";
+const SIDES =
+  '- Callers use HTTP with keep-alive, and all sides sync to disk. Ours has its defaults. Restate 1.8 has 4 partitions; its CPU time and memory include the process with its handlers';
 
 export async function keysBench(options: BenchOptions): Promise<void> {
   if (!hasOnlyLoopback() && canIsolate()) {
@@ -40,7 +39,9 @@ export async function keysBench(options: BenchOptions): Promise<void> {
   }
   const names = results.map(({ side }) => side.name);
   const head = ['work', ...names, ...names.slice(1).map((name) => `${names[0]} ÷ ${name}`)];
-  const text = ['## Keys beside Restate', showConditions(taken), LOAD, markdownTable([head, ...table])].join('\n\n');
+  const hasRequests = table.some(([title = '']) => !title.includes('workflow'));
+  const method = hasRequests ? `${REQUESTS}\n${SIDES}` : SIDES;
+  const text = ['## Keys beside Restate', showConditions(taken), method, markdownTable([head, ...table])].join('\n\n');
   process.stdout.write(`${text}\n`);
   writeSamples('keys', {
     conditions: taken,

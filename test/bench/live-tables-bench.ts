@@ -14,8 +14,14 @@ import { recordSection } from './record.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
 
 const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
-const SIZES = { import: 100_000, backlog: 30_000, live: 10, calls: 8000, instant: 100_000 };
-const QUICK_SIZES = { import: 2000, backlog: 2000, live: 1, calls: 500, instant: 2000 };
+const SIZES = { import: 100_000, backlog: 30_000, live: 10, calls: 8000, instant: 100_000, year: 365 * 24 };
+const QUICK_SIZES = { import: 2000, backlog: 2000, live: 1, calls: 500, instant: 2000, year: 24 };
+/** 30,000 hits then span 46 days. */
+const SLOW_MS = 132_500;
+const NODE_FLAGS: Partial<Record<Load['kind'], string[]>> = {
+  year: ['--max-old-space-size=256'],
+  writes: ['--conditions=threadkeeper-unpacked'],
+};
 const ROWS = {
   import: ['processor time for each imported hit, µs', 'aim: 90'],
   disk: ['disk beyond the input topic after the import, % of that topic', 'floor: at most 100'],
@@ -25,7 +31,12 @@ const ROWS = {
   dense: ['50 hits for each second of event time, µs', 'aim: no more than the baseline'],
   'dense bytes': ['the same, bytes in the state topic', 'floor: no more than the baseline'],
   sites: ['1,000 sites and one hit for each second, µs', 'aim: no more than the baseline'],
-  'sites bytes': ['the same, bytes in the state topic', 'floor: no more than the baseline'],
+  'sites bytes': ['the same, bytes in the state topic', 'floor: the baseline, plus a tenth for closed windows'],
+  sorted: ['46 days of hits in order, µs', 'aim: 1.15 times that of 0.1.4'],
+  shuffled: ['the same in a random order, µs. Release 0.1.4 drops most of them', 'aim: 3 times the row above'],
+  writes: ['puts and deletes for 1,000 hits, in order', 'floor: the baseline, plus the next row'],
+  closed: ['windows that close meanwhile', ''],
+  year: ['a year of hourly history for 1,000 keys in a heap of 256 MiB: its peak use, MiB', 'floor: it fits'],
   live: ['ten hits per second over HTTP, % of a core', 'aim: 5'],
   calls: ['`mapAsync` with calls of 10 ms, % of what its 16 slots allow', 'aim: 90'],
   instant: ['processor time that an instant `mapAsync` adds to each event, µs', 'aim: 10'],
@@ -37,8 +48,8 @@ type Run = (load: Load) => Promise<Figures & { readonly disk: number }>;
 
 /** By the names that `--only` takes. */
 function partsOf(sizes: typeof SIZES): Readonly<Record<string, (run: Run) => Promise<Measured>>> {
-  const backlog = (sites: number, everyMs: number, branches: readonly Branch[] = ALL_BRANCHES): Load => ({
-    kind: 'backlog',
+  const backlog = (sites: number, everyMs: number, branches: readonly Branch[] = ALL_BRANCHES) => ({
+    kind: 'backlog' as const,
     hits: sizes.backlog,
     sites,
     everyMs,
@@ -63,6 +74,15 @@ function partsOf(sizes: typeof SIZES): Readonly<Record<string, (run: Run) => Pro
     },
     dense: withBytes('dense', backlog(1, 20)),
     sites: withBytes('sites', backlog(1000, 1000)),
+    async order(run) {
+      const load = backlog(1, SLOW_MS);
+      return { sorted: (await run(load)).figure, shuffled: (await run({ ...load, kind: 'shuffled' })).figure };
+    },
+    async writes(run) {
+      const { figure, closed = 0 } = await run({ ...backlog(1, SLOW_MS), kind: 'writes' });
+      return { writes: 1000 * figure, closed: 1000 * closed };
+    },
+    year: async (run) => ({ year: (await run({ kind: 'year', size: sizes.year })).figure }),
     live: async (run) => ({ live: (await run({ kind: 'live', size: sizes.live })).figure }),
     calls: async (run) => ({ calls: (await run({ kind: 'calls', size: sizes.calls })).figure }),
     instant: async (run) => ({ instant: (await run({ kind: 'instant', size: sizes.instant })).figure }),
@@ -74,12 +94,16 @@ export async function liveTablesBench(options: BenchOptions): Promise<void> {
   const taken = conditions(directory);
   const sizes = isQuick ? QUICK_SIZES : SIZES;
   const wanted = options.only.split('|');
-  const parts = Object.entries(partsOf(sizes)).filter(([name]) => wanted.some((text) => name.includes(text)));
+  const parts = Object.entries(partsOf(sizes)).filter(([name]) =>
+    // It takes long.
+    name === 'year' ? wanted.includes(name) : wanted.some((text) => name.includes(text)),
+  );
   const roots = baseline === undefined ? [THIS_CHECKOUT] : [THIS_CHECKOUT, resolve(baseline)];
   const sides = roots.map((root) => ({ root, all: [] as Measured[] }));
   for (let round = 0; round < options.repeats; round += 1)
-    for (const [, part] of parts)
-      for (const { root, all } of sides) all.push(await part((load) => measure(root, load, directory)));
+    for (const [name, part] of parts)
+      for (const { root, all } of name === 'year' ? sides.slice(0, 1) : sides)
+        all.push(await part((load) => measure(root, load, directory)));
   const spreadsOf = (row: string) => sides.map(({ all }) => spreadOf(all.flatMap((measured) => measured[row] ?? [])));
   const rows = Object.entries(ROWS).flatMap(([row, [title = '', target = '']]) =>
     spreadsOf(row)[0] === undefined ? [] : [[title, ...spreadsOf(row).map((one) => showSpread(one)), target]],
@@ -88,7 +112,7 @@ export async function liveTablesBench(options: BenchOptions): Promise<void> {
   const method = [
     has('import') &&
       `examples/analytics imports an access log of ${sizes.import.toLocaleString('en')} hits in a new process. Its country service responds from memory.`,
-    has('together', 'apart', 'dense', 'sites') &&
+    has('together', 'apart', 'dense', 'sites', 'order', 'writes') &&
       `The tables of examples/analytics, without its country service, catch up on ${sizes.backlog.toLocaleString('en')} stored hits.`,
     'Processor time covers all threads.',
   ]
@@ -100,7 +124,8 @@ export async function liveTablesBench(options: BenchOptions): Promise<void> {
   if (options.record) recordSection('live-tables', text);
   const writesMore = (row: string): boolean => {
     const [ours, theirs] = spreadsOf(row);
-    return row.endsWith('bytes') && (ours?.median ?? 0) > (theirs?.median ?? Infinity);
+    const allowed = { writes: spreadsOf('closed')[0]?.median, 'sites bytes': (theirs?.median ?? 0) / 10 }[row] ?? 0;
+    return /(bytes|writes)$/.test(row) && (ours?.median ?? 0) > (theirs?.median ?? Infinity) + allowed;
   };
   if (!isQuick && ((spreadsOf('disk')[0]?.median ?? 0) > 100 || Object.keys(ROWS).some(writesMore)))
     process.exitCode = 1;
@@ -110,7 +135,11 @@ async function measure(root: string, load: Load, directory: string): ReturnType<
   mkdirSync(directory, { recursive: true });
   const cwd = mkdtempSync(join(directory, 'live-tables-'));
   const side = join(import.meta.dirname, 'live-tables-side.js');
-  const child = fork(side, [root, JSON.stringify(load)], { cwd, silent: true });
+  const child = fork(side, [root, JSON.stringify(load)], {
+    cwd,
+    silent: true,
+    execArgv: NODE_FLAGS[load.kind] ?? process.execArgv,
+  });
   try {
     if (load.kind === 'live') child.on('message', (port) => void sendHits(child, Number(port), 100 * load.size));
     const [printed, errors, [code]] = await Promise.all([

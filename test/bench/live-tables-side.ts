@@ -10,26 +10,36 @@ import { pathToFileURL } from 'node:url';
 import type { Stream } from 'threadkeeper/streams';
 import { accessLogOf, countryOf, seededHits } from '../programs/analytics-hits.ts';
 import { type Branch, dashboardOf, eventsOf, type Traffic } from '../programs/dashboard.ts';
+import { Prng } from '../simulation/prng.ts';
+import { countCalls } from '../support/count-calls.ts';
 import { bytesIn } from '../support/folder-bytes.ts';
-import { importEntry } from './jobs/ours.ts';
+import { entryFile } from '../support/releases.ts';
 import { spreadOf } from './spread.ts';
 import { publish, workOff } from './streams/backlogs.ts';
 
 export type Load =
-  | { readonly kind: 'import' | 'live' | 'calls' | 'instant'; readonly size: number }
-  | ({ readonly kind: 'backlog'; readonly branches: readonly Branch[] } & Traffic);
+  | { readonly kind: 'import' | 'live' | 'calls' | 'instant' | 'year'; readonly size: number }
+  | ({ readonly kind: 'backlog' | 'shuffled' | 'writes'; readonly branches: readonly Branch[] } & Traffic);
 
 export interface Figures {
   readonly figure: number;
   /** Of a backlog: the bytes in the state topic for each hit. What else the process writes depends on the time that it takes. */
   readonly bytes?: number;
+  /** Of `writes`: the fixed windows that close, for each hit. */
+  readonly closed?: number;
 }
 
+type Hits = ReturnType<typeof eventsOf>;
+
 const [root = '', json = ''] = process.argv.slice(2);
-const { defineApp } = await importEntry<typeof import('threadkeeper')>(root, '.');
-const { definePipeline } = await importEntry<typeof import('threadkeeper/streams')>(root, './streams');
+// The packed library hides the class whose calls `writes` counts.
+const conditions = process.execArgv.flatMap((flag) => /^--conditions=(.*)/.exec(flag)?.[1] ?? []);
+const importOf = (entry: string) => import(pathToFileURL(entryFile(root, entry, conditions)).href);
+const { defineApp }: typeof import('threadkeeper') = await importOf('.');
+const { definePipeline }: typeof import('threadkeeper/streams') = await importOf('./streams');
 const importExample = (file: string) => import(pathToFileURL(join(root, 'examples/analytics', file)).href);
 
+const HOUR_MS = 3_600_000;
 const CONCURRENCY = 16;
 const CALL_MS = 10;
 const INSTANT_ROUNDS = 3;
@@ -113,9 +123,9 @@ async function callInstantly(count: number): Promise<number> {
 }
 
 /** Processor time for each stored hit. It includes the stop, which saves the copies on disk. */
-async function catchUp(traffic: Traffic, branches: readonly Branch[]): Promise<Figures> {
+async function catchUp(events: Hits, branches: readonly Branch[]): Promise<Figures> {
   const app = defineApp({ handlers: [dashboardOf(definePipeline, branches)], config: {} });
-  const events = eventsOf(traffic);
+  const { length } = events;
   await app.pause('site');
   while (events.length > 0) await app.publish('hits', events.splice(0, 2000));
   const micros = await microsOf(async () => {
@@ -123,14 +133,69 @@ async function catchUp(traffic: Traffic, branches: readonly Branch[]): Promise<F
     await app.catchUp('site');
     await app.stop();
   });
-  return { figure: micros / traffic.hits, bytes: bytesIn('data/events/site.state') / traffic.hits };
+  return { figure: micros / length, bytes: bytesIn('data/events/site.state') / length };
+}
+
+/** The puts and deletes in the table of the steps, for each hit. */
+async function countWrites(events: Hits, branches: readonly Branch[]): Promise<Figures> {
+  const { StateTable } = await import(pathToFileURL(join(root, 'dist/core/events/operators/state-table.js')).href);
+  const [{ length }, closed] = [events, closedIn(events)];
+  const counts = await countCalls(StateTable.prototype, ['put', 'delete'], () => catchUp(events, branches));
+  if (counts.put === 0) throw new Error('the app has used another class than the counted one');
+  return { figure: (counts.put + counts.delete) / length, closed: closed / length };
+}
+
+/** How many hours and days close. `days` and `visits` each have a window for a day. */
+function closedIn(events: Hits): number {
+  const windowsOf = (chars: number): number => {
+    const open = events.at(-1)?.time.slice(0, chars) ?? '';
+    return new Set(events.filter(({ time }) => time < open).map((hit) => hit.time.slice(0, chars) + hit.partitionkey))
+      .size;
+  };
+  return windowsOf('2024-01-01T00'.length) + 2 * windowsOf('2024-01-01'.length);
+}
+
+/** The peak of the used heap in MiB, while 1,000 keys get a history of so many hours, and then a late value for the first. */
+async function keepHours(hours: number): Promise<number> {
+  const history = definePipeline('history', (from) =>
+    from('hits')
+      .window({ tumbling: { sizeMs: HOUR_MS } })
+      .aggregate({ hits: { by: 'count' } })
+      .keep({ historyMs: 400 * 24 * HOUR_MS }),
+  );
+  const app = defineApp({ handlers: [history], config: {} });
+  const hitsOf = (hour: number) => {
+    const time = new Date(Date.UTC(2023, 0, 1, hour)).toISOString();
+    return Array.from({ length: 1000 }, (_, key) => ({ type: 'hit', partitionkey: `site-${key}`, time }));
+  };
+  let peakBytes = 0;
+  for (let hour = 0; hour <= hours; hour += 1) {
+    await app.publish('hits', hitsOf(hour));
+    if (hour % 24 === 0) await app.catchUp('history');
+    peakBytes = Math.max(peakBytes, process.memoryUsage().heapUsed);
+  }
+  await app.publish('hits', hitsOf(0));
+  await app.catchUp('history');
+  const counts = (await app.historyOf(history, 'site-999')).map(({ hits }) => hits);
+  await app.stop();
+  if (counts.length !== hours || counts[0] !== 2)
+    throw new Error(`the history has ${counts.length} hours, the first with ${counts[0]} hits`);
+  return peakBytes / 2 ** 20;
 }
 
 async function figuresOf(load: Load): Promise<Figures> {
-  if (load.kind === 'backlog') return await catchUp(load, load.branches);
-  return {
-    figure: await { import: importLog, live: serve, calls: call, instant: callInstantly }[load.kind](load.size),
-  };
+  if ('size' in load) {
+    const loads = { import: importLog, live: serve, calls: call, instant: callInstantly, year: keepHours };
+    return { figure: await loads[load.kind](load.size) };
+  }
+  const events = load.kind === 'shuffled' ? shuffled(eventsOf(load)) : eventsOf(load);
+  return await (load.kind === 'writes' ? countWrites : catchUp)(events, load.branches);
+}
+
+function shuffled(events: Hits): Hits {
+  const random = new Prng(2);
+  const placed = events.map((event) => ({ event, place: random.below(2 ** 30) }));
+  return placed.sort((a, b) => a.place - b.place).map(({ event }) => event);
 }
 
 process.stdout.write(`${JSON.stringify(await figuresOf(JSON.parse(json)))}\n`, () => process.exit());

@@ -31,6 +31,7 @@ import { operatorStateBench } from './operator-state-bench.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
 import { processesBench } from './processes-bench.ts';
 import { profileBench } from './profile-bench.ts';
+import { queryBench } from './query-bench.ts';
 import { releaseCostBench } from './release-cost-bench.ts';
 import { scaleBench } from './scale-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
@@ -74,6 +75,7 @@ const BENCHES = {
   hold: holdBench,
   'live-tables': liveTablesBench,
   backfill: backfillBench,
+  query: queryBench,
   'operator-state': operatorStateBench,
   subscribers: subscribersBench,
   selections: selectionsBench,

@@ -23,8 +23,9 @@ export interface BenchOptions {
   readonly znodes: number;
   /** Stored before the restarts of `keys`. */
   readonly keys: number;
-  /** The backlogs of `host`, and where its app runs. */
+  /** The backlogs of `host`, the jobs that warm it up, and where its app runs. */
   readonly sizes: readonly number[];
+  readonly warmJobs: number;
   readonly thread: 'both' | 'main' | 'own';
   /** Another built checkout, which runs as a side. */
   readonly baseline: string | undefined;
@@ -81,9 +82,12 @@ export const HELP = `npm run bench -- <name> [options]
               --baseline measures that checkout instead
   tenants     reading a backlog of 100,000 into the index (--only read), and 1,000,000 waiting jobs or tasks (--only memory)
   live-tables examples/analytics: an import and its disk (--only import), ten hits per second (live); the slots of mapAsync (calls),
-              and its cost (instant); its tables on a backlog (together, apart), with 50 hits per second (dense) and 1,000 sites (sites). Separate several by |
+              and its cost (instant); its tables on a backlog (together, apart), with 50 hits per second (dense) and 1,000 sites (sites),
+              in order and shuffled (order), and their puts and deletes (writes). Only if you name it: a year of history in 256 MiB (year). Separate several by |
   backfill    a backfill of 100,000 keys: its processor time beside a reprocess (--only cost), and the delay of live events (live).
               Only with --only memory: 5,000,000 keys in a heap of 256 MiB, which takes long (--quick: a hundredth of each)
+              Only with --only added: how long live events wait while an added table gets the past of 5,000,000 keys
+  query       threadkeeper query over 1,000,000 events (--only memory: 10,000,000), and the ten largest of 100,000 keys (--quick: a tenth)
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
               Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).
@@ -139,6 +143,7 @@ export const HELP = `npm run bench -- <name> [options]
   --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, host, live-event, one-pipeline, live-tables: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
   --sizes N,N          host: the jobs in the backlog (20000,200000; --quick: 2000). Below 20000, its other loads shrink too
+  --warm-jobs N        host: the jobs that run before anything is measured (20000)
   --thread WHICH       host: our app on the main thread, with ownThread, or both: main, own or both (both)
   --no-life            zookeeper: without the leader's death and the memory of many znodes. start: without the idle app
   --record             write the tables into test/bench/RESULTS.md as well, without their floors and aims
@@ -176,6 +181,7 @@ export function parseOptions(args: readonly string[]): BenchOptions {
     znodes: positive('znodes', values.znodes, isQuick ? 10_000 : 100_000),
     keys: positive('keys', values.keys, isQuick ? 5000 : 200_000),
     sizes: (values.sizes ?? (isQuick ? '2000' : '20000,200000')).split(',').map((size) => positive('sizes', size, 0)),
+    warmJobs: positive('warm-jobs', values['warm-jobs'], 20_000),
     thread: oneOf('thread', values.thread ?? 'both', ['both', 'main', 'own'] as const),
     baseline: values.baseline,
     change: values.change,
@@ -203,6 +209,7 @@ function parse(args: readonly string[]) {
         znodes: { type: 'string' },
         keys: { type: 'string' },
         sizes: { type: 'string' },
+        'warm-jobs': { type: 'string' },
         thread: { type: 'string' },
         baseline: { type: 'string' },
         change: { type: 'string' },

@@ -167,7 +167,7 @@ async function timed(
 }
 
 function decodeAll(batches: Buffer): void {
-  for (let at = 0; at < batches.length; ) {
+  for (let at = 0; at < batches.length;) {
     const header = readBatchHeader(batches, at);
     const bytes = batches.subarray(at, at + header.bytes);
     for (const record of recordsIn(bytes, header, decompress)) eventIn(record, { topic: 'bench', partition: 0 });

@@ -16,7 +16,7 @@ interface Side {
   readonly figures: Figures;
 }
 
-const AIMS = `Aims, as multiples of the time of Kafka Streams: 1× for scan, tumbling, rekeyed, early and filter, 1.3× for process, 1.5× for lookup and 1.7× for join.
+const AIMS = `Aims, as multiples of the time of Kafka Streams: 0.6× for tumbling, 1× for scan, rekeyed, early and filter, 1.3× for process and lookup, and 1.7× for join.
 Floors: scan, tumbling, rekeyed and filter write no more bytes than the last release.`;
 
 type Load = Pick<Task, 'load' | 'tenfold'>;

@@ -55,7 +55,7 @@ const runtime = await start({
 });
 
 async function untilRead(count: number): Promise<void> {
-  for (const sinceMs = performance.now(); ; ) {
+  for (const sinceMs = performance.now(); ;) {
     const { handled = 0, stored = 0, inFlight = 0 } = runtime.pipelines.status().pipelines[0] ?? {};
     // A few events count as both.
     const read = kind === 'events' ? stored + Math.min(inFlight, BATCH) : handled;

@@ -109,7 +109,7 @@ async function live(dataDir: string, count: number): Promise<Life> {
 /** Asks again where the main thread was too busy to tell the replica of its topics in time. */
 async function metricsOf(runtime: Runtime): Promise<void> {
   const port = runtime.state.replicas[0]?.metricsPort;
-  for (let text = ''; !text.includes('topic="t0"'); ) {
+  for (let text = ''; !text.includes('topic="t0"');) {
     text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   }
 }

@@ -52,7 +52,7 @@ async function measure(way: Watcher): Promise<Cost> {
   const jobs = runsOf(app, job);
   const runFor = async (ms: number): Promise<number> => {
     const before = ran;
-    for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + ms; performance.now() < endMs;) {
       const target = ran + JOBS_AT_ONCE;
       await Promise.all(Array.from({ length: JOBS_AT_ONCE }, (_, number) => jobs.start({ number })));
       await eventually(() => ran >= target);

@@ -3,7 +3,7 @@
  * same there, and is tested once. Each entry is the start of a path.
  */
 
-const ON_NEWER_LINES = [
+const ON_EVERY_LINE = [
   'scenario/async-context', // where Node.js keeps the stores of AsyncLocalStorage
   'unit/runtime/kit/code-cache', // V8's cached code
   'unit/runtime/kit/default-export', // require of ES modules
@@ -12,11 +12,12 @@ const ON_NEWER_LINES = [
   'unit/runtime/app/config/find', // whether TypeScript runs as it is
   'unit/runtime/events/storage/records/', // zstd, which Node.js 20 lacks
   'unit/runtime/events/store/', // node:sqlite instead of libsql
+  'unit/runtime/testing/virtual-clock', // which requests to the file system Node.js lists
   'programs/packaging', // its warning, and what loads undici
 ];
 
-/** On the last of the lines alone: what a line changes stays changed in the next. */
-const ON_NEWEST_LINE = [
+/** On the oldest line alone: the lines between behave like it, or like Node.js 26. */
+const ON_OLDEST_LINE = [
   'faults/store-faults', // the errors of node:sqlite
   'unit/runtime/kit/bus/', // ports between threads
   'unit/runtime/kit/resting-garbage', // V8's collector
@@ -44,16 +45,17 @@ const ON_NEWEST_LINE = [
   'scenario/remote-restarts', // 100-continue, and how a server closes its connections
   'scenario/security', // TLS clients, certificates of older kinds
   'scenario/status', // `start` as a process, asked and told by others
-  'interop/kafka-faults', // @platformatic/kafka 2, which Node.js 20 cannot run
+  'interop/kafka-faults', // @platformatic/kafka 1, because Node.js 20 cannot run version 2
 ];
 
-/** .ci/run fetches these lines. */
+/** .ci/run itself runs on Node.js 26, and fetches these lines. */
 export const NODE_LINES: Readonly<Record<string, readonly string[]>> = {
-  22: ON_NEWER_LINES,
-  24: [...ON_NEWER_LINES, ...ON_NEWEST_LINE],
+  20: [...ON_EVERY_LINE, ...ON_OLDEST_LINE],
+  22: ON_EVERY_LINE,
+  24: ON_EVERY_LINE,
 };
 
 /** Whenever CI runs this file, it runs it on these lines too. */
-export function newerLinesOf(name: string): string[] {
+export function olderLinesOf(name: string): string[] {
   return Object.keys(NODE_LINES).filter((line) => NODE_LINES[line]?.some((start) => name.startsWith(start)));
 }

@@ -10,7 +10,7 @@ import { readDurations } from '../support/durations.ts';
 import { isAvailable, RELEASES, THIS_CHECKOUT, UNNUMBERED } from '../support/releases.ts';
 import { isInNpmTest, listTestFiles, plainName, RELEASE } from '../support/test-files.ts';
 import { History } from './history.ts';
-import { NODE_LINES, newerLinesOf } from './node-lines.ts';
+import { NODE_LINES, olderLinesOf } from './node-lines.ts';
 import { MINUTES, type Reason, secondsOf, selectTests } from './selection.ts';
 import { toolsFor } from './tools.ts';
 
@@ -60,7 +60,7 @@ function printPlan(): void {
 function runnerArguments(folder: string): string[] {
   const current = readDurations(THIS_CHECKOUT);
   const onLines = Object.keys(NODE_LINES).map((line) => {
-    const files = [...chosen.keys()].filter((name) => newerLinesOf(name).includes(line));
+    const files = [...chosen.keys()].filter((name) => olderLinesOf(name).includes(line));
     return `--on=${join(folder, `node_modules/node-${line}/bin/node`)}=${files.join()}`;
   });
   return [...[...chosen.keys()].filter((name) => !isInNpmTest(current, name)), ...onLines];

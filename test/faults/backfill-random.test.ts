@@ -166,7 +166,7 @@ async function problemsIn(seeds: readonly number[]): Promise<readonly string[]> 
   });
 }
 
-for (const seeds = [...seedsToPlay(AT_ONCE)]; seeds.length > 0; ) {
+for (const seeds = [...seedsToPlay(AT_ONCE)]; seeds.length > 0;) {
   const some = seeds.splice(0, AT_ONCE);
   t(`seeds ${some[0]} to ${some.at(-1)}`, async () => {
     const problems = await problemsIn(some);

@@ -55,23 +55,28 @@ async function checkNextEvent(app: Runtime, second: number, total: number, windo
 /** @returns what the crash has left */
 async function checkRecovery(dataDir: string): Promise<'old' | 'new' | 'unfinished'> {
   code.factor = 10;
-  return await withApp(dataDir, async (app) => {
-    await app.catchUp('p');
+  const lines: string[] = [];
+  const app = await open(dataDir, (_, text) => lines.push(text));
+  try {
+    await checkFactors(app, [1, 10]);
     // The finding comes from the steps' state. Without a backlog, `catchUp` does not wait until that is loaded.
     await eventually(async () => ((await app.statusOf('p')).eventTime?.length ?? 0) > 0);
+    const isBusy = async () => (await app.status()).notices?.some(({ code }) => code === 'backfilling');
+    await eventually(async () => !(await hasFinding(app)) && !(await isBusy()));
     const [factor = 0, ...others] = await checkFactors(app, [1, 10]);
-    const isUnfinished = await hasFinding(app);
-    assert.ok(isUnfinished || others.length === 0, 'old and new values, and no finding');
-    if (isUnfinished) await feed(app, KEYS, [31]);
-    else await checkNextEvent(app, 31, 4 * factor, factor);
+    const wasUnfinished = lines.some((line) => line.includes('is done'));
+    assert.equal([others, wasUnfinished && factor === 1], [[], false]);
+    await checkNextEvent(app, 31, 4 * factor, factor);
     await app.erase([SECRET]);
     assert.equal(filesWith(SECRET, dataDir), []);
     await app.backfill('p');
     for (const key of KEYS) assert.equal(await rowOf(app, key), [50, 10, 20, 10, 10], key);
     await checkNextEvent(app, 41, 50, 10);
     assert.equal([await rowOf(app, SECRET), await hasFinding(app)], [[undefined, undefined], false]);
-    return isUnfinished ? 'unfinished' : factor === 1 ? 'old' : 'new';
-  });
+    return wasUnfinished ? 'unfinished' : factor === 1 ? 'old' : 'new';
+  } finally {
+    await app.close();
+  }
 }
 
 t('a kill', async () => {

@@ -68,7 +68,7 @@ async function read(runtime: Runtime, partition: number): Promise<{ lines: strin
   const reader = await (await runtime.eventLog()).reader('t');
   const end = await reader.offsetAt(partition, 'end');
   const lines: string[] = [];
-  for (let from = 0; from < end; ) {
+  for (let from = 0; from < end;) {
     const { events, next } = await reader.read(partition, from, 30_000);
     lines.push(...events.map(({ offset, event }) => `${offset} ${String(event.data).trim()}`));
     from = next;

@@ -152,7 +152,7 @@ for (const format of FORMATS)
     );
   });
 
-t('a worker marks the data as format 18, and a web process alone leaves the format as it is', async () => {
+t('a worker marks the data as format 19, and a web process alone leaves the format as it is', async () => {
   unpack(11);
   const { job, parent } = handlersOf(workflow, defineTopic, { isUpgraded: true, calls: [] });
   const config = { ensemble: { dataDir: join(directory.path, 'data') } };
@@ -172,7 +172,7 @@ t('a worker marks the data as format 18, and a web process alone leaves the form
     formats.push(JSON.parse(Buffer.from(data ?? []).toString()).format);
     await app.close();
   }
-  assert.equal(formats, [11, 18, 18]);
+  assert.equal(formats, [11, 19, 19]);
 });
 
 t.run();

@@ -54,7 +54,7 @@ function cutInChunks(stream: Buffer, prng: Prng): Cut {
   const decoder = new FrameDecoder(FRAME_BYTES_MAX);
   const chunkBytesMax = prng.pick([1, 3, 20, 200]);
   try {
-    for (let at = 0; at < stream.length; ) {
+    for (let at = 0; at < stream.length;) {
       const end = Math.min(stream.length, at + prng.between(1, chunkBytesMax));
       decoder.push(Buffer.from(stream.subarray(at, end)), (bytes, from, to) => {
         frames.push(Buffer.from(bytes.subarray(from, to)).toString('hex'));

@@ -5,7 +5,7 @@
  */
 
 import { execFile } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,6 +13,7 @@ import { propertiesOf } from '../../core/kit/properties.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { statusOf } from '../support/http-status.ts';
 import { ADD_COMMANDS, newUserEnvironment } from '../support/packages.ts';
+import { PageLinks } from '../support/page-links.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -84,7 +85,7 @@ t('the package type-checks at every door, and runs what init writes', async () =
   const running = await startThreadkeeper(['--client-port', '0', '--ui-port', '0'], { cwd: project, main });
   const client = connect(running.connectString);
   try {
-    assert.ok(await client.exists('/threadkeeper'));
+    await assert.rejects(client.getChildren('/threadkeeper'), /ACL does not permit/);
     assert.match(
       (await runThreadkeeper([], { cwd: project, main: 'try-jobs.mjs' })).stdout,
       /visit 1\nmailed ada\n.*shipped/,
@@ -101,46 +102,13 @@ t('the package type-checks at every door, and runs what init writes', async () =
 
 t('every link of a page in the package leads to a file and a heading in the package', () => {
   const pages = readdirSync(installed, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.md'));
-  const links = ['llms.txt', ...pages].flatMap((page) =>
-    [...readFileSync(join(installed, page), 'utf8').matchAll(/\]\((?![a-z]+:)([^)#\s]*)(?:#([^)\s]+))?\)/g)].map(
-      ([, link = '', heading]) => ({
-        page,
-        link,
-        heading,
-        target: join(installed, link === '' ? page : join(dirname(page), link)),
-      }),
-    ),
-  );
-  assert.ok(links.length > 50);
-  const headings = new Map<string, ReadonlySet<string>>();
-  const dead = links.filter(({ target, heading }) => {
-    if (!existsSync(target)) return true;
-    if (heading !== undefined && !headings.has(target)) headings.set(target, headingsOf(target));
-    return heading !== undefined && !headings.get(target)?.has(heading);
-  });
+  const links = new PageLinks(installed);
+  assert.ok(pages.includes('docs/getting-started.md'));
   assert.equal(
-    dead.map(({ page, link, heading }) => `${page} links to ${link}${heading === undefined ? '' : `#${heading}`}`),
+    ['llms.txt', ...pages].flatMap((page) => links.deadLinksOf(page)),
     [],
   );
 });
-
-/** As GitHub and npm name them. */
-function headingsOf(path: string): ReadonlySet<string> {
-  const text = readFileSync(path, 'utf8').replace(/^```[\s\S]*?^```$/gm, '');
-  const anchors = new Set<string>();
-  for (const [, title = ''] of text.matchAll(/^#+ (.+)$/gm)) {
-    const slug = title
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N} _-]/gu, '')
-      .replaceAll(' ', '-');
-    // Repeated headings are numbered.
-    let count = 0;
-    while (anchors.has(count === 0 ? slug : `${slug}-${count}`)) count += 1;
-    anchors.add(count === 0 ? slug : `${slug}-${count}`);
-  }
-  for (const [, id = ''] of text.matchAll(/<a id="([^"]+)">/g)) anchors.add(id);
-  return anchors;
-}
 
 t('packing begins without what earlier builds have left', async () => {
   const left = join(clone, 'dist/core/removed.js');

@@ -68,7 +68,7 @@ t('it takes orders and payments, follows its flag, and cancels an unpaid order a
 });
 
 t(
-  'the files of getting-started.md and typescript.md compile; the test passes, and the programs print their results',
+  'the files of getting-started.md and schemas.md compile; the test passes, and the programs print their results',
   async () => {
     const cwd = join(project, 'guide');
     mkdirSync(cwd);
@@ -85,8 +85,12 @@ t(
       await prints(/^mailing ada$/m);
       await produce('{"name":"cake"}');
       await prints(/^bob left cake$/m);
+      const { stdout } = await runThreadkeeper(['query', 'select key, names from "carts/left"'], { cwd });
+      assert.match(stdout, /^ada +\["tea"\]$/m);
     });
-    save('docs/typescript.md');
+    save('docs/schemas.md');
+    save('docs/schedules.md');
+    assert.is((await runThreadkeeper([], { cwd, nodeArgs, main: 'thumbnail.ts' })).exitCode, 0);
     await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
   },
 );

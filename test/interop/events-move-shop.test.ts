@@ -1,5 +1,5 @@
 // timeout: 600s
-/** The shop moves to Apache Kafka and back, by the commands and values of docs/growing.md and moving-topics.md. */
+/** The shop moves to Apache Kafka and back, by the commands and values of docs/apache-kafka.md. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,8 +24,7 @@ let values: readonly string[] = [];
 t.before(async () => {
   // Its own broker: other tests have a topic `orders` too.
   [kafka] = await Promise.all([startApacheKafka(), shop.install()]);
-  const text = readPage('docs/growing.md').text + readPage('docs/moving-topics.md').text;
-  const section = text.slice(text.indexOf('## Several processes on Kafka'));
+  const section = readPage('docs/apache-kafka.md', '## Several processes').text;
   // The shop stays one process, with its own ensemble and its partitions. growing.test.ts takes the other steps.
   const here = section.replaceAll('kafka-1:9092', kafka.address).replace(' --partitions 6', '');
   const blocks = (language: string) =>

@@ -1,6 +1,6 @@
 // timeout: 600s
 /**
- * docs/growing.md word for word, with the README's files, on Apache Kafka and ZooKeeper. Only addresses and paths are replaced, and
+ * The move of docs/apache-kafka.md word for word, with the README's files, on Apache Kafka and ZooKeeper. Only addresses and paths are replaced, and
  * the checkout's packages stand in for `npm install`. A machine is a folder with its own sockets. growing.test.ts takes the optional step.
  */
 
@@ -14,7 +14,7 @@ import type { Runtime } from '../../runtime/app/index.ts';
 import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
 import { type ApacheEnsemble, startApacheZooKeeper } from '../support/apache-zookeeper.ts';
 import { eventually } from '../support/eventually.ts';
-import { makePageProject, readPage } from '../support/page-files.ts';
+import { blocksUnder, makePageProject, readPage } from '../support/page-files.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -23,10 +23,16 @@ const t = suite('interop/growing the README', { timeoutMs: 400_000 });
 const PATIENCE = { withinMs: 180_000, everyMs: 300 };
 const OTHERS = Array.from({ length: 30 }, (_, at) => `customer-${at}`);
 const RC = '.threadkeeperrc.json';
-const page = readPage('docs/growing.md');
-const files = new Map([...readPage('README.md').files, ...page.files]);
-const steps = page.text.replace(/^## Web containers.*?(?=^## )/ms, '');
-const blocks = Array.from(steps.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code = '']) => code).slice(1);
+/** The README's pipeline, and a window that stays open through the move. */
+const CONFIG = {
+  topics: { receipts: {}, days: {} },
+  pipelines: [
+    { name: 'totals', topic: 'sales', generator: './till.mjs', handler: './totals.mjs' },
+    { name: 'daily', topic: 'sales', operators: [{ use: 'window', options: { days: {} } }], to: 'days' },
+  ],
+};
+const files = new Map([...readPage('README.md').files, [RC, JSON.stringify(CONFIG)]]);
+const blocks = ['node main.mjs\n', ...blocksUnder('docs/apache-kafka.md', 'Move to Kafka')];
 const replaced = new Map<string | RegExp, string>([[/^npm install .*/gm, '']]);
 const machines = Array.from({ length: 3 }, () => makePageProject({ text: '', files }));
 const [first = '', second = ''] = machines.map(({ path }) => path);

@@ -1,6 +1,6 @@
 // timeout: 900s
 /**
- * docs/growing.md, block by block, with examples/agent on Apache Kafka and ZooKeeper. Addresses and paths are replaced, and so are the
+ * The manual's steps for growing, block by block, with examples/agent on Apache Kafka and ZooKeeper. Addresses and paths are replaced, and so are the
  * names of the README's program, which growing-readme.test.ts takes. A machine is a folder with its own sockets. Each step leaves runs
  * waiting for an approval, which a later step gives.
  */
@@ -15,7 +15,7 @@ import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { range } from '../support/handler-rig.ts';
 import { makeShop } from '../support/installed-shop.ts';
-import { readPage } from '../support/page-files.ts';
+import { blocksUnder } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -25,8 +25,11 @@ const PATIENCE = { withinMs: 180_000, everyMs: 300 };
 const ADMIN = { authorization: `Basic ${btoa('admin:test')}` };
 const agent = makeShop('agent');
 const machines = makeTemporaryDirectory('grow');
-const recipe = readPage('docs/growing.md');
-const blocks = Array.from(recipe.text.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code = '']) => code).slice(1);
+const blocks = [
+  'npm start\n',
+  ...blocksUnder('docs/deploying.md', 'Web containers and one worker'),
+  ...blocksUnder('docs/apache-kafka.md', 'Move to Kafka'),
+];
 const replaced = new Map([
   ['0.0.0.0', '127.0.0.1'],
   ['node main.mjs', 'npm start'],

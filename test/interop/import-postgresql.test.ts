@@ -1,5 +1,5 @@
 // timeout: 600s
-/** docs/importing.md: three months are imported beside live events by its commands, and the hours equal a query in PostgreSQL. */
+/** Three months are imported beside live events by the manual's commands, and the hours equal a query in PostgreSQL. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,6 @@ import { startPostgresql, writeDocumentedDriver } from './postgresql.ts';
 const t = suite('interop/import with PostgreSQL', { timeoutMs: 400_000 });
 const HOUR_MS = 3_600_000;
 const ROOMS = ['hall', 'attic'];
-const page = readPage('docs/importing.md');
 const ends: (() => unknown)[] = [];
 
 t.after(async () => {
@@ -32,19 +31,36 @@ function historyBefore(endMs: number) {
   return Array.from({ length }, (_, at) => reading(endMs - (((at * 4099) % length) + 1) * (HOUR_MS / 3), at));
 }
 
+function commandsAfter(path: string, heading: string): string[] {
+  return (
+    readPage(path)
+      .text.split(heading)[1]
+      ?.match(/(?<=^npx )threadkeeper events .*/gm) ?? []
+  );
+}
+
 async function startApp() {
   const database = await startPostgresql();
   const { path: cwd, remove } = makeTemporaryDirectory('import-postgresql');
   ends.push(remove, () => database.remove());
   await database.query('CREATE TABLE hours (room TEXT, start TIMESTAMPTZ, wh INTEGER, PRIMARY KEY (room, start))');
   await database.query('CREATE TABLE readings (event JSONB)');
-  const config = JSON.parse(page.files.get('.threadkeeperrc.json') ?? '');
-  Object.assign(config.pipelines[1].handler.options, {
+  const window = { tumbling: { sizeMs: HOUR_MS }, aggregates: { wh: { by: 'sum', of: 'data.wh' } } };
+  const upsert = {
     driver: writeDocumentedDriver(cwd),
     connection: database.connection,
-  });
-  const own = { ensemble: { replicas: 1, clientPort: 0 }, topics: { readings: { partitions: 4 } } };
-  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify({ ...config, ...own }));
+    statement: 'INSERT INTO hours VALUES (?, ?, ?) ON CONFLICT (room, start) DO UPDATE SET wh = excluded.wh',
+    params: ['data.key', 'data.start', 'data.wh'],
+  };
+  const config = {
+    ensemble: { replicas: 1, clientPort: 0 },
+    topics: { readings: { partitions: 4 } },
+    pipelines: [
+      { name: 'hourly', topic: 'readings', operators: [{ use: 'window', options: window }], to: 'hours' },
+      { name: 'table', topic: 'hours', handler: { use: 'sql', options: upsert } },
+    ],
+  };
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(config));
   const worker = await startThreadkeeper([], { cwd });
   ends.push(() => worker.kill9());
   const app = await joinRuntime({ cwd, env: {}, log() {} });
@@ -78,7 +94,8 @@ t('after one reprocess, the hours equal a query over the history and the live ev
       await app.publish('readings', event);
     }
   })();
-  const [produce = '', reprocess = '', advance = ''] = page.text.match(/^threadkeeper events .*/gm) ?? [];
+  const [produce = '', reprocess = ''] = commandsAfter('docs/changing-streams.md', '## Import history');
+  const [advance = ''] = commandsAfter('docs/windows.md', '## Close the last windows');
   const catchUp = async (): Promise<void> => {
     for (const name of ['hourly', 'table']) await app.catchUp(name);
   };

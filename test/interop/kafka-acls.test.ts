@@ -48,6 +48,7 @@ async function withdraw(filter: Acl): Promise<void> {
   await eventually(async () => (await admin.describeAcls({ filter })).length === 0);
 }
 
+const COMMITS = 'threadkeeper.commits';
 const event = (id: string) => ({ specversion: '1.0', id, source: '/t', type: 't', partitionkey: id }) as const;
 const status = () => JSON.stringify(runtime?.pipelines.status());
 
@@ -92,7 +93,9 @@ acls.before(async () => {
   broker = await startApacheKafka({ users: { ada: 'ada' }, config });
   const sasl = { mechanism: 'PLAIN', username: 'broker', password: 'broker' } as const;
   admin = new Admin({ clientId: 'admin', bootstrapBrokers: [broker.address], sasl });
+  await admin.createTopics({ topics: [COMMITS], configs: [{ name: 'cleanup.policy', value: 'compact' }] });
   await grant(right('write', 'transactionalId', 'threadkeeper-*'));
+  await grant(right('read', 'topic', COMMITS), right('write', 'topic', COMMITS));
 });
 acls.before.each(() => {
   resetScript();
@@ -122,15 +125,16 @@ acls('a handler emits with the least rights, and its events wait while it may no
   assert.equal(script.calls, ['first', 'a', 'a!', 'b', 'b!']);
 });
 
-acls('a user who may not write copies of commits still emits, and status names the risk', async () => {
-  const configs = [{ name: 'cleanup.policy', value: 'compact' }];
-  await admin.createTopics({ topics: ['threadkeeper.commits'], configs });
-  await grant(right('read', 'topic', 'threadkeeper.commits'));
+acls('emitted events wait while their user may not write the copies of commits, and status says why', async () => {
+  await withdraw(right('write', 'topic', COMMITS));
   const one = await begin('uncopied');
   script.act = ({ id }) => (id === 'a' ? { events: [{ topic: 'uncopied', event: event('a!') }] } : {});
   await one.publish('uncopied', [event('a')]);
+  const cause = /cannot be copied to topic threadkeeper\.commits .*TOPIC_AUTHORIZATION_FAILED/;
+  await eventually(async () => cause.test(formatStatus(await one.status())));
+  assert.equal(script.calls, ['first', 'a']);
+  await grant(right('write', 'topic', COMMITS));
   await eventually(() => script.calls.includes('a!'));
-  assert.match(formatStatus(await one.status()), /no copy in topic threadkeeper\.commits .*TOPIC_AUTHORIZATION_FAILED/);
 });
 
 acls('a pipeline starts with a warning if the ACLs hide the configs of its state topic', async () => {

@@ -140,23 +140,25 @@ t('through an upgrade from 0.1.3, a seek back, a reprocess and a new ensemble', 
   assert.not.match(started.map(({ output }) => output).join(), 'cannot copy its position');
 });
 
-t('the state of 0.1.3, which has left no offsets in Kafka, is held on a new ensemble until a reprocess', async () => {
-  const old = await start('old', { age: 'old' });
-  await checkExact(old);
-  await old.stop();
-  const app = await start('new');
-  await assert.rejects(app.call('catchUp', 'usage'), /is held: it has state, but neither the ensemble nor Kafka/);
-  assert.is(await app.call('stateOf', 'usage', 'all'), total);
-  await app.call('reprocess', 'usage');
-  await checkExact(app);
-});
+t(
+  'the state of 0.1.3, which has left no offsets in Kafka, is blocked on a new ensemble until a reprocess',
+  async () => {
+    const old = await start('old', { age: 'old' });
+    await checkExact(old);
+    await old.stop();
+    const app = await start('new');
+    await assert.rejects(app.call('catchUp', 'usage'), /is blocked: it has state, but neither the ensemble nor Kafka/);
+    assert.is(await app.call('stateOf', 'usage', 'all'), total);
+    await app.call('reprocess', 'usage');
+    await checkExact(app);
+  },
+);
 
 t('through a move at whose restart it begins to merge, and a restored backup', async () => {
   const old = await start('app', { age: 'old', isSeparate: true, isOnLog: true });
   await send(old, 20, ['calls']);
   await old.call('catchUp', 'usage');
   await old.call('pause', 'usage');
-  total = 0;
   await send(old, 6, ['calls']);
   const move = ['events', 'move', '--all', '--to', `kafka://${broker.address}?prefix=${prefix}`];
   const moved = await runThreadkeeper([...move, '--pid', String(old.pid)], { main: commandFile(ROOTS.old) });
@@ -164,6 +166,10 @@ t('through a move at whose restart it begins to merge, and a restored backup', a
   await old.stop();
   const app = await start('app');
   await app.call('resume', 'usage');
+  await app.call('catchUp', 'usage');
+  assert.is(await app.call('stateOf', 'usage', 'all'), 6);
+  // The old release may have erased keys, so the added table waits for the command.
+  await app.call('backfill', 'usage');
   await checkExact(app);
 
   const [backup, data] = [join(folder.path, 'backup'), join(folder.path, `${prefix}app`, 'data')];

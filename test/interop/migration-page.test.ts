@@ -1,5 +1,5 @@
 /**
- * docs/moving-zookeeper.md as it stands: its commands, section by section, in a shell, with this package and Apache ZooKeeper where the
+ * docs/zookeeper-clients.md as it stands: its commands, section by section, in a shell, with this package and Apache ZooKeeper where the
  * page has them. Only the ports are others, since 2181 may be somebody's.
  */
 import { spawn } from 'node:child_process';
@@ -14,7 +14,7 @@ import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temp
 
 const t = suite('interop/migration page');
 const PACKAGE = fileURLToPath(new URL('../../..', import.meta.url));
-const PAGE = readFileSync(join(PACKAGE, 'docs/moving-zookeeper.md'), 'utf8');
+const PAGE = readFileSync(join(PACKAGE, 'docs/zookeeper-clients.md'), 'utf8');
 /** The port before the first that the page names: it counts from there. */
 const PAGE_PORT = 2180;
 const QUORUM_PORTS = ['2888', '3888', '2889', '3889', '2890', '3890'];
@@ -27,7 +27,7 @@ t.after.each(() => root.remove());
 
 /** All commands of a section, one after another. */
 function commandsOf(section: string): string {
-  const text = PAGE.split(/^## /m).find((part) => part.startsWith(`${section}\n`)) ?? '';
+  const text = PAGE.split(/^#+ /m).find((part) => part.startsWith(`${section}\n`)) ?? '';
   const blocks = [...text.matchAll(/^```sh\n([\s\S]*?)^```$/gm)].map(([, block]) => block);
   return blocks.join('');
 }
@@ -113,7 +113,7 @@ for (const section of ['One server', 'Three servers']) {
 t('every command of the page is under a heading that is tested', () => {
   const all = [...PAGE.matchAll(/^```sh\n/gm)].length;
   const tested = ['One server', 'Three servers'].map((section) =>
-    PAGE.split(/^## /m).find((part) => part.startsWith(section)),
+    PAGE.split(/^#+ /m).find((part) => part.startsWith(section)),
   );
   assert.is(tested.join('').match(/^```sh\n/gm)?.length, all);
 });

@@ -1,6 +1,6 @@
 // timeout: 600s
 /**
- * The service of docs/errors-and-traces.md, from the packed package, with the real OpenTelemetry SDK, pino, Sentry and promtool.
+ * The service of docs/monitoring.md, from the packed package, with the real OpenTelemetry SDK, pino, Sentry and promtool.
  * monitoring/install brings those. The SDKs detect nothing and export nothing: they print what they would send.
  */
 
@@ -81,7 +81,10 @@ async function install(): Promise<void> {
     mkdirSync(dirname(link), { recursive: true });
     symlinkSync(join(TOOLS, 'node_modules', name), link);
   }
-  for (const [name, text] of readPage('docs/errors-and-traces.md').files) writeFileSync(join(shop.project, name), text);
+  for (const path of ['docs/monitoring.md', 'examples/monitoring/README.md']) {
+    for (const [name, text] of readPage(path).files) writeFileSync(join(shop.project, name), text);
+  }
+  edit('app.mjs', 'log: pino(),', '$& remote: { url: process.env.WORKER_URL, password: process.env.WORKER_PASSWORD },');
   const topics = Object.fromEntries(ROLES.map((role) => [`clicks-${role}`, {}]));
   const ensemble = { ui: { port: uiPort, password: PASSWORD } };
   writeFileSync(join(shop.project, '.threadkeeperrc.json'), JSON.stringify({ ensemble, topics }));

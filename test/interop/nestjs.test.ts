@@ -1,4 +1,4 @@
-/** The handler and the configuration of docs/reference/kafka.md answer NestJS's own Kafka client. */
+/** The handler and the configuration of docs/kafka-clients.md answer NestJS's own Kafka client. */
 
 import 'reflect-metadata';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { startThreadkeeper } from '../support/threadkeeper-process.ts';
 const t = suite('interop/nestjs');
 
 t('two clients that share the reply topic each get the replies to their own requests', async () => {
-  const project = makePageProject(readPage('docs/reference/kafka.md'));
+  const project = makePageProject(readPage('docs/kafka-clients.md'));
   const [port] = await findFreePorts(1);
   const flags = ['--in-memory', '--replicas', '1', '--client-port', '0', '--kafka-port', String(port)];
   const running = await startThreadkeeper([join(project.path, 'threadkeeper.config.json'), ...flags]);

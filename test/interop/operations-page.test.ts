@@ -22,10 +22,7 @@ t('authentication: only the owner can read a private znode', async () => {
 });
 
 t('backup and restore: both ways bring back what was there', async () => {
-  const guide = readPage('docs/backups.md');
-  // The reference's way continues with the data of the guide's last section.
-  const [, otherWay = ''] = readPage('docs/reference/backups.md').text.split('### Without the command');
-  const output = await runSection({ ...guide, text: guide.text + otherWay }, 'Single backups');
+  const output = await runSection(readPage('docs/backups.md'), 'Single backups');
   assert.is(output.match(/^hello$/gm)?.length, 2);
 });
 

@@ -44,7 +44,7 @@ interface Incident extends Pick<Code, 'onWorker'> {
   /** Does what the advice says in words. Its commands run afterwards. */
   follow?(advice: string, stage: Stage, meters: Meters): Promise<unknown>;
   /** Runs once the commands have. */
-  finish?(stage: Stage): Promise<unknown>;
+  finish?(stage: Stage, meters: Meters): Promise<unknown>;
   /** Which readings belong in the results. Default: all. */
   counts?(reading: Reading): boolean;
 }
@@ -140,6 +140,12 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
       await measure(stage, meters, 6);
     },
     follow: setting('aheadMs'),
+    async finish(stage, meters) {
+      // The reprocess has set the sensor's reading aside, and its time stays wrong.
+      const { findings = [] } = await stage.web.app.status();
+      for (const { advice } of findings) assert.match(advice, /or discard them/);
+      await forEachPipeline(meters, stage, 'events dlq discard PIPELINE --yes');
+    },
     counts: ({ key }) => key !== 'attic',
   },
   'an input whose producer is 90 seconds behind': {
@@ -244,7 +250,7 @@ for (const [name, incident] of Object.entries(INCIDENTS))
       await followAdvice(stage, meters, incident, await assertShown(stage, meters, incident));
 
       await stage.wait(10_000);
-      await incident.finish?.(stage);
+      await incident.finish?.(stage, meters);
       await forEachPipeline(meters, stage, `events advance PIPELINE --to ${stage.operator.now() + WINDOW_MS} --yes`);
       await untilScraped(stage, 1, (scrape) => !scrape.includes('threadkeeper_finding'));
       assert.equal([...meters.results].toSorted(), [...meters.expected(counts)].toSorted());
@@ -265,7 +271,6 @@ interface Ordinary {
   readonly needs?: 'alarm' | 'coupon';
   /** The events of each minute. */
   eventsAt(minute: number, nowMs: number): readonly (readonly [timeMs: number, data: object])[];
-  readonly late?: number;
 }
 
 const range = (length: number) => Array.from({ length }, (_, at) => at);
@@ -276,8 +281,7 @@ const ORDINARY: Readonly<Record<string, Ordinary>> = {
       range(minute < 3 ? 400 : 0).map((at) => [nowMs - (365 - minute) * DAY_MS + at * 500, {}]),
   },
   'quiet-night': {
-    late: 1,
-    eventsAt: (minute, nowMs) => (minute === 0 || minute === 2 ? [[nowMs - minute * 2 * MINUTE_MS, {}]] : []),
+    eventsAt: (minute, nowMs) => (minute === 0 || minute === 2 ? [[nowMs, {}]] : []),
   },
   'window-of-a-day': { sizeMs: DAY_MS, eventsAt: (_, nowMs) => range(8).map(() => [nowMs, {}]) },
   'rare-alarm': {
@@ -320,7 +324,7 @@ const ORDINARY_APP: Code = {
 };
 
 t(
-  'a backfill, a quiet night with one late event, a window of a day, a rare match and an optional field give no finding, notice or alert',
+  'a backfill, a quiet night, a window of a day, a rare match and an optional field give no finding, notice or alert',
   async () => {
     const scrapes = await Stage.play(ORDINARY_APP, async (stage) => {
       for (const minute of range(6)) {
@@ -334,10 +338,10 @@ t(
         const { findings, notices = [] } = await stage.web.app.status();
         assert.equal([findings, notices], [[], []]);
       }
-      for (const { topic, late = 0 } of ORDINARY_TOPICS)
+      for (const { topic } of ORDINARY_TOPICS)
         for (const form of ['rc', 'defined']) {
           const { handled, discarded } = await stage.web.app.statusOf(`${form}-${topic}`);
-          assert.equal([topic, handled > 0, discarded?.late ?? 0], [topic, true, late]);
+          assert.equal([topic, handled > 0, discarded?.late ?? 0], [topic, true, 0]);
         }
       assert.equal(await stage.pageCodes(), []);
       return stage.scrapes;

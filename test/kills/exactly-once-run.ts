@@ -180,7 +180,7 @@ async function untilReached(
   isReached: (consumed: number) => boolean | Promise<boolean>,
   { kills, hardships = NO_HARDSHIPS, onProgress }: Reached,
 ): Promise<void> {
-  for (let before = -1, isDone = false; !isDone; ) {
+  for (let before = -1, isDone = false; !isDone;) {
     let consumed = 0;
     await service.until(`something behind offset ${before} of the topic`, async () => {
       consumed = await consumedBy(service.clientPort, PLACE);

@@ -148,7 +148,7 @@ class SharedRun {
 
   async #publish(): Promise<void> {
     const { events } = this.#options;
-    for (let next = 0; next < events; ) {
+    for (let next = 0; next < events;) {
       const count = Math.min(PUBLISH_MAX, events - next);
       const batch = Array.from({ length: count }, (_, index) => next + index);
       const isDue = () =>

@@ -1,5 +1,5 @@
 /**
- * docs/built-in-plugins.md, made from the definitions of the built-in plugins: the header of each module is its text, its
+ * docs/appendix/built-in-plugins.md, made from the definitions of the built-in plugins: the header of each module is its text, its
  * options with their comments are the table. Write them with `npm run manual`; a test compares the two.
  */
 
@@ -30,14 +30,14 @@ export interface BuiltIn {
 
 const KINDS: readonly (readonly [StepKind, string])[] = [
   ['generator', 'Generators produce events.'],
-  ['propagator', 'Propagators carry the events of [topics](pipelines.md#topics).'],
-  ['operator', '[Operators](operators.md#operators) transform events.'],
+  ['propagator', 'Propagators carry the events of [topics](events.md#topics).'],
+  ['operator', '[Operators](configuration.md#operators) transform events.'],
   ['handler', 'Handlers process events.'],
 ];
 
 const INTRODUCTION = `# Built-in plugins
 
-In a [pipeline](pipelines.md), choose a plugin with \`use\` and configure it with \`options\`. You can also [write your own](writing-plugins.md).
+In a [pipeline](events.md#pipelines), choose a plugin with \`use\` and configure it with \`options\`. You can also [write your own](writing-plugins.md).
 `;
 
 const LEGEND =

@@ -10,7 +10,7 @@ const ROOT = resolve(import.meta.dirname, '../../..');
 
 const DEFAULT_SETTING = /\bpropagator"?: ['"]log['"]|\bstrict"?: true|\benv: process\.env\b/;
 /** Its page moves topics back from Kafka, so its reader has to replace another propagator. */
-const NEEDED = ['docs/moving-topics.md: { "propagator": "log" }'];
+const NEEDED = ['docs/apache-kafka.md: { "propagator": "log" }'];
 
 function settingsIn(path: string, code: string): readonly string[] {
   const lines = code.split('\n').filter((line) => DEFAULT_SETTING.test(line) && !line.includes('compilerOptions'));

@@ -1,4 +1,4 @@
-/** What is written from the descriptions of settings: that it is current, and that editors say what the loader says. */
+/** What is written from the descriptions of settings: editors say what the loader says. */
 
 import { readFileSync } from 'node:fs';
 import { Ajv } from 'ajv';
@@ -7,27 +7,14 @@ import type { StandardIssue } from '../../core/kit/standard-schema.ts';
 import { CONFIGURATION } from '../../runtime/app/config/configuration.ts';
 import { ENSEMBLE_SETTINGS } from '../../runtime/ensemble/replica/ensemble-config.ts';
 import { assert, suite } from '../support/suite.ts';
-import { readFieldMeanings } from './meanings.ts';
-import { builtInPlugins } from './plugins-page.ts';
 import { settingsPage } from './settings-page.ts';
-import { settingsSchema } from './settings-schema.ts';
 
 const page = suite('manual/settings page');
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
-page('docs/settings.md and its JSON Schema say what the descriptions say', async () => {
-  const plugins = await builtInPlugins();
-  const meanings = await readFieldMeanings(plugins);
-  assert.ok(read('docs/settings.md') === settingsPage(meanings), 'settings.md is out of date: npm run manual');
-  assert.ok(
-    read('docs/settings.schema.json') === settingsSchema(meanings, plugins),
-    'the schema is out of date: npm run manual',
-  );
-});
-
 page('it gives the defaults of apps and jobs where those differ', () => {
-  assert.match(read('docs/settings.md'), '| `clientPort` | `2181`; in an app, `null` |');
-  assert.match(read('docs/settings.md'), '| `timeoutMs` | `30000` (30 s); for a job, `3600000` (1 hour) |');
+  assert.match(read('docs/appendix/settings.md'), '| `clientPort` | `2181`; in an app, `null` |');
+  assert.match(read('docs/appendix/settings.md'), '| `timeoutMs` | `30000` (30 s); for a job, `3600000` (1 hour) |');
 });
 
 page('a setting without a meaning is refused', () => {

@@ -1,4 +1,4 @@
-/** docs/settings.md: every setting with its default, what it may be, and what it means. */
+/** docs/appendix/settings.md: every setting with its default, what it may be, and what it means. */
 
 import { EVENT_RETRY_SETTINGS } from '../../core/events/scheduling/poison.ts';
 import type { Field, Fields, JsonSchema } from '../../core/kit/fields.ts';
@@ -19,7 +19,7 @@ const HEAD = `# Settings
 
 Every setting of a [configuration file](configuration.md). A setting is a string unless its default or its values, in parentheses, show otherwise. A name includes its unit: \`tickTimeMs\` is in milliseconds.
 
-The first default of a setting is that of \`start\` and \`threadkeeper start\`. Where [an app](reference/apps.md#the-defaults-of-an-app), [a job](reference/jobs.md#options) or [a workflow](reference/workflows.md#options) has another, that follows.
+The first default of a setting is that of \`start\` and \`threadkeeper start\`. Where [an app](apps.md#the-defaults-of-an-app), [a job](jobs.md#options) or [a workflow](workflows.md) has another, that follows.
 
 For help in your editor, add this line, as \`threadkeeper init\` does:
 
@@ -66,7 +66,7 @@ const PIPELINES: readonly Group[] = [
   {
     title: 'Steps',
     about:
-      '`generator`, `propagator` and each of the `operators`. Here and in `handler`, `"log"` is short for `{ "use": "log" }`. See [built-in plugins](built-in-plugins.md).',
+      '`generator`, `propagator` and each of the `operators`. Here and in `handler`, `"log"` is short for `{ "use": "log" }`. See [built-in plugins](appendix/built-in-plugins.md).',
     settings: pipeline.STEP_SETTINGS,
   },
   {
@@ -99,7 +99,7 @@ export function settingsPage(meanings: Meanings): string {
     [`## ${title}\n\n${about}\n`, ...groups.map((group) => groupText(group, meanings))].join('\n');
   const aboutEnsemble =
     'The `ensemble` section. Each setting is also an environment variable: `clientPort` is `THREADKEEPER_CLIENT_PORT`. The last column gives its name in a `zoo.cfg`.';
-  const aboutPipelines = '[Pipelines](pipelines.md) explains how the parts work together.';
+  const aboutPipelines = '[Pipelines](events.md#pipelines) explains how the parts work together.';
   return [
     HEAD,
     `## Sections\n\n${table(SECTIONS, meanings)}`,

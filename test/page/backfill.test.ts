@@ -90,9 +90,9 @@ t('it shows a refusal in the form and a failure above the table, and can skip fa
   await open();
   const from = dialog().getByLabel('Only windows from');
   await from.fill('soon');
-  await dialog().getByText('Enter a time').waitFor();
+  await dialog().getByText('expected a time such as').waitFor();
   await from.fill('2024-01-01 12:00');
-  await dialog().getByText('has events from before 2024-01-01T12:00:00.000Z').waitFor();
+  await dialog().getByText('so leave out from').waitFor();
   assert.ok(await dialog().getByRole('button', { name: 'Backfill' }).isDisabled());
   await from.fill('');
   await confirm();

@@ -94,7 +94,7 @@ t('a paused pipeline stores a cancel, and the page says so', async () => {
   await page.getByRole('link', { name: 'Cancelled 4' }).waitFor();
 });
 
-t('a change of more runs than one request names sends the filter, and spares a later run', async () => {
+t('a change of many runs spares one that comes after the count', async () => {
   airline.isUp = false;
   await hold(
     served.runtime,
@@ -103,7 +103,7 @@ t('a change of more runs than one request names sends the filter, and spares a l
   const page = await looking.at(`${served.address}#/runs?pipeline=trips&status=held&prefix=many/`);
   const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
   await click('Cancel all that match');
-  await page.getByText('It covers the runs that match when you confirm').waitFor();
+  await page.getByText('This covers 101 held runs').waitFor();
   await hold(served.runtime, ['many/later']);
   await click('Cancel 101 runs');
   await page.getByText('101 of 101 runs cancelled.').waitFor();

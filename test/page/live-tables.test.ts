@@ -1,5 +1,6 @@
 /** What a definition keeps, in a real browser. */
 
+import { readFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { definePipeline } from '../../plugins/streams/index.ts';
 import { at, numbers, SUM, TEN_SECONDS } from '../scenario/streams/support.ts';
@@ -30,6 +31,9 @@ const board = definePipeline('board', (from) => {
     .keep({ name: 'groups' });
 });
 const shapes = definePipeline('shapes', (from) => from('shapes').keep());
+const sales = definePipeline('sales', (from) => from('sales').keep({ name: 'last' }));
+/** `KEYS=100000` plays the real size. */
+const KEYS = Number(process.env.KEYS ?? 2500);
 
 let looking: Looking;
 let served: Served;
@@ -38,7 +42,7 @@ t.before(async () => {
   served = await servePage({
     propagator: 'log',
     ensemble: { ui: { port: 0, readOnly: true } },
-    pipelines: [board, shapes],
+    pipelines: [board, shapes, sales],
   });
   const past = Array.from({ length: 120 }, (_, n) => at(10 * n, 'ada', n - 50));
   await served.runtime.publish(numbers, [...past, ...[1, 2, 3, 4, 4].map((n) => at(1190, MARKUP, n))]);
@@ -107,9 +111,16 @@ t('the opening view links to each table, and its graph has no internal node', as
   const page = await open('');
   await page.locator(`[data-edge="topic:${numbers.name} pipeline:board"]`).waitFor({ state: 'attached' });
   const nodes = await page.locator('.node b').allInnerTexts();
-  assert.equal(nodes.sort(), ['board', numbers.name, 'shapes', 'shapes']);
+  assert.equal(nodes.sort(), ['board', numbers.name, 'sales', 'sales', 'shapes', 'shapes']);
   const links = page.getByRole('region', { name: 'Links to tables' }).getByRole('link');
-  assert.equal(await links.allInnerTexts(), ['board/tens', 'board/words', 'board/now', 'board/groups', 'shapes']);
+  assert.equal(await links.allInnerTexts(), [
+    'board/tens',
+    'board/words',
+    'board/now',
+    'board/groups',
+    'shapes',
+    'sales/last',
+  ]);
   await assertAccessible(page);
   await links.getByText('board/groups').click();
   await shows(page, 'board/groups', /^Key sum\nall /);
@@ -125,7 +136,12 @@ t('a table without a name takes values of any shape, has pages and a search, and
     'shapes',
     values.map((value, n) => at(0, `k${n.toString(16)}`, value)),
   );
-  await shows(page, 'shapes', /^Key value at.x key Key\nk0 0.0000123 – – –\nk1 \[1,null\] – – –\nk2 – 1 own false\n/);
+  await shows(page, 'shapes', /^Key value at.x key Key\nk0 0.00001234 – – –\nk1 \[1,null\] – – –\nk2 – 1 own false\n/);
+  await page.getByText('11 keys').waitFor();
+  await page.getByRole('button', { name: 'value' }).click();
+  await shows(page, 'shapes', /^k9 text.*\nk0 0.00001234/m);
+  await page.getByRole('button', { name: 'Key', exact: true }).first().click();
+  await shows(page, 'shapes', /^Key .*\nk0 /);
   await page.getByRole('button', { name: 'Next' }).click();
   await page.getByText('Only the first 24 fields').waitFor();
   await lookAt(page, 'live-tables-wide');
@@ -133,6 +149,47 @@ t('a table without a name takes values of any shape, has pages and a search, and
   await shows(page, 'shapes', /^Key value\nk3 text$/);
   await served.runtime.publish('shapes', at(1, 'k3', null));
   await shows(page, 'shapes', /No key begins with this/);
+});
+
+t('a click sorts all keys while they change, and a download is complete or fails', async () => {
+  const sale = (key: string, cents: number, note = '') => at(0, key, { total: { cents }, note });
+  const all = Array.from({ length: KEYS }, (_, n) => sale(`k${n}`, (n * 7919) % KEYS));
+  await served.runtime.publish('sales', all);
+  await served.runtime.catchUp('sales');
+  const page = await open('name=sales');
+  await page.getByText(`${KEYS.toLocaleString('en-US')} keys`).waitFor();
+  const changing = setInterval(() => void served.runtime.publish('sales', all.slice(0, 100)), 100);
+  const largest = (from: number) => Array.from({ length: 10 }, (_, n) => `\\S+ ${from - n}.*`).join('\n');
+  try {
+    await page.getByRole('button', { name: 'total.cents' }).click();
+    await shows(page, 'sales/last', new RegExp(`^Key total.cents note\n${largest(KEYS - 1)}$`));
+    await served.runtime.publish('sales', sale('=1+1', KEYS, 'a "b", c'));
+    await shows(page, 'sales/last', new RegExp(`^Key total.cents note\n${largest(KEYS)}$`));
+    await assertAccessible(page);
+    await lookAt(page, 'live-tables-sorted');
+    await page.getByRole('button', { name: 'Next' }).click();
+    await shows(page, 'sales/last', new RegExp(`note\n${largest(KEYS - 10)}$`));
+    await page.getByRole('button', { name: 'total.cents' }).click();
+    await shows(page, 'sales/last', /note\nk0 0\n/);
+  } finally {
+    clearInterval(changing);
+  }
+
+  const download = page.getByRole('button', { name: 'Download CSV' });
+  const [file] = await Promise.all([page.waitForEvent('download'), download.click()]);
+  const lines = readFileSync(await file.path(), 'utf8').split('\n');
+  assert.equal(lines.slice(0, 3), ['\ufeffkey,total.cents,note', `'=1+1,${KEYS},"a ""b"", c"`, 'k0,0,""']);
+  assert.equal([file.suggestedFilename(), lines.length], ['sales-last.csv', KEYS + 3]);
+
+  const saved: unknown[] = [];
+  page.on('download', (one) => saved.push(one));
+  await page.route('**/api/keys.states', (route) =>
+    route.request().postDataJSON().after ? route.fulfill({ body: '{"entries":[' }) : route.fallback(),
+  );
+  await download.click();
+  await page.getByText('The export failed, so no file was saved').waitFor();
+  assert.equal(saved, []);
+  await page.context().close();
 });
 
 t.run();

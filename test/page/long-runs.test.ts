@@ -197,13 +197,13 @@ t('an ended job is replaced only once you have ticked the box', async () => {
   assert.equal(mailed.splice(0), ['first', 'second']);
 });
 
-t('a read-only page starts nothing', async () => {
+t('a read-only page says so, and offers no change of runs', async () => {
   const readOnly = await servePage({ propagator: 'log', pipelines, ensemble: { ui: { port: 0, readOnly: true } } });
   try {
-    await fillForm('mails', 'news', '', readOnly);
-    await button('Start run').click();
-    await alert('read-only').waitFor();
-    assert.is(await runsOf(readOnly.runtime, mail).get('news'), undefined);
+    const page = await looking.at(`${readOnly.address}#/runs?pipeline=mails`);
+    await page.getByText('This page is read-only').waitFor();
+    await page.getByText('No run matches.').waitFor();
+    assert.equal(await page.getByRole('main').getByRole('button').allTextContents(), []);
   } finally {
     await readOnly.runtime.close();
   }

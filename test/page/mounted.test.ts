@@ -39,15 +39,24 @@ t.after(async () => {
   await app.stop();
 });
 
-t('the page loads, publishes and shows the event at an address without a final slash', async () => {
-  const page = await looking.at(`http://127.0.0.1:${(server.address() as AddressInfo).port}/admin/jobs/`);
-  await page.getByRole('region', { name: 'Graph' }).getByRole('link', { name: 'payments' }).click();
-  await page.getByRole('button', { name: 'Publish event' }).click();
-  await page.getByRole('textbox', { name: 'Type' }).fill('mounted');
-  await page.getByRole('button', { name: 'Publish', exact: true }).click();
-  await page.getByRole('row', { name: 'mounted' }).waitFor();
-  assert.is(new URL(page.url()).pathname, '/admin/jobs');
-});
+t(
+  'the page loads, publishes once despite a lost response, and shows the event at an address without a final slash',
+  async () => {
+    const page = await looking.at(`http://127.0.0.1:${(server.address() as AddressInfo).port}/admin/jobs/`);
+    await page.getByRole('region', { name: 'Graph' }).getByRole('link', { name: 'payments' }).click();
+    await page.getByRole('button', { name: 'Publish event' }).click();
+    await page.getByRole('textbox', { name: 'Type' }).fill('mounted');
+    await page.route('**/events.produce', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+    await page.getByRole('button', { name: 'Publish', exact: true }).click();
+    await page.getByRole('dialog').getByText('not responding').waitFor();
+    await page.getByRole('button', { name: 'Publish', exact: true }).click();
+    await page.getByText('Published 1 event').waitFor();
+    await page.getByRole('row', { name: 'mounted' }).waitFor();
+    await app.catchUp('billing');
+    assert.is((await app.statusOf('billing')).handled, 1);
+    assert.is(new URL(page.url()).pathname, '/admin/jobs');
+  },
+);
 
 t('it lists a held run, and retries it', async () => {
   await placeOrders(app, { tea: 'carrier' });

@@ -292,7 +292,7 @@ t('you follow a held run to its child, which says when it is tried again, and re
   await returns.result('return-7');
   await page.getByText('Child of').getByRole('link').click();
   await page.getByRole('region', { name: 'Timeline' }).getByText('Run done').waitFor();
-  await unread.getByText('label printed').waitFor();
+  await page.getByRole('list', { name: 'Needs attention' }).getByText('label printed').first().waitFor();
   await look('parent-done');
 });
 

@@ -1,4 +1,4 @@
-/** The browser code of docs/streaming-output.md, as it is printed, on a run with several steps and behind a proxy that fails. */
+/** The browser code of docs/requests.md, as it is printed, on a run with several steps and behind a proxy that fails. */
 
 import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
@@ -12,7 +12,7 @@ import { browserSuite, servePage } from './browser.ts';
 import { Looking } from './looking.ts';
 
 const t = browserSuite('page/the browser code of the manual');
-const CODE = readPage('docs/streaming-output.md')
+const CODE = readPage('docs/requests.md')
   .text.split(/^```\w*$/m)
   .find((block) => block.includes('new EventSource('));
 

@@ -213,9 +213,9 @@ t('a read-only page cannot reprocess', async () => {
   const readOnly = await servePage({ propagator: 'log', pipelines: [averages], ensemble });
   try {
     const page = await open('pipelines?name=averages', readOnly);
-    await page.getByRole('button', { name: 'Reprocess' }).click();
-    await page.getByRole('dialog').getByText('this page is read-only').waitFor();
-    assert.ok(await page.getByRole('dialog').getByRole('button', { name: 'Reprocess' }).isDisabled());
+    await page.getByText('This page is read-only').waitFor();
+    await page.getByRole('heading', { name: 'averages' }).waitFor();
+    assert.is(await page.getByRole('button', { name: /Reprocess|Pause/ }).count(), 0);
   } finally {
     await readOnly.runtime.close();
   }

@@ -1,4 +1,4 @@
-/** `npm run test:frameworks [NAME …]`: tries docs/frameworks.md in each framework. SvelteKit and Vitest need a recent Node.js. */
+/** `npm run test:frameworks [NAME …]`: tries the documented code in each framework. SvelteKit and Vitest need a recent Node.js. */
 
 import { FRAMEWORKS, tryFramework } from './frameworks.ts';
 import { SERVICE_HOSTS, tryService } from './service-hosts.ts';

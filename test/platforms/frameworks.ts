@@ -1,4 +1,4 @@
-/** A project for each framework: the files of its section in docs/frameworks.md, the workflow of examples/next, and a route. */
+/** A project for each framework: the files of its section in the docs, the workflow of examples/next, and a route. */
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -233,10 +233,10 @@ export const FRAMEWORKS: Readonly<Record<string, Framework>> = {
   },
 };
 
-/** The files that the guide and its reference show under a heading. */
+/** The files that the manual and examples/frameworks show under a heading. */
 export function filesOnPage(heading: string): readonly (readonly [name: string, code: string])[] {
-  const section = ['docs/frameworks.md', 'docs/reference/frameworks.md']
-    .flatMap((path) => readPage(path).text.split(/^## /m))
+  const section = ['docs/apps.md', 'examples/frameworks/README.md']
+    .flatMap((path) => readPage(path).text.split(/^###? /m))
     .filter((text) => text.startsWith(heading))
     .join('');
   return [...section.matchAll(/`([^`\s]+)`:\n\n```[jt]s\n(.*?)^```$/gms)].map(([, name = '', code = '']) => [

@@ -129,7 +129,7 @@ t(
     server = await serve();
     await eventually(isWaiting, PATIENT);
     await server.signal('SIGTERM');
-    const [, table] = /^```js\n(hits.+)$/m.exec(readFileSync(join(cwd, 'README.md'), 'utf8')) ?? [];
+    const [, table] = /^```js\n(from.+)$/m.exec(readFileSync(join(cwd, 'README.md'), 'utf8')) ?? [];
     writeFileSync(join(cwd, 'site.mjs'), readFileSync(join(cwd, 'site.mjs'), 'utf8').replace('  ];', `${table}];`));
     responsesLeft = Infinity;
     await serve();
@@ -150,7 +150,7 @@ t(
       return exitCode !== undefined;
     }, PATIENT);
     assert.equal([exitCode, fewestDays], [0, daysBefore], grown.stderr);
-    assert.match(grown.stdout, 'computed all tables again');
+    assert.match(grown.stdout, 'imported');
     await assertEqualsSql(HITS);
     const paths = await ask<{ entries: { key: string; state: number }[] }>('keys.states', {
       pipeline: 'site/paths',

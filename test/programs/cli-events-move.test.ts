@@ -2,6 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { KAFKA_CLIENT } from '../support/packages.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -40,7 +41,7 @@ async function move(...words: readonly string[]) {
 }
 
 t('without the package that speaks to Kafka, its name and the command that installs it', async () => {
-  const missing = 'threadkeeper: the package @platformatic/kafka is missing: npm install @platformatic/kafka@1';
+  const missing = `threadkeeper: the package @platformatic/kafka is missing: npm install ${KAFKA_CLIENT}`;
   assert.equal(await move('orders', '--to', 'kafka://127.0.0.1:1'), [1, missing]);
   assert.equal(await move('orders', '--from', 'kafka://127.0.0.1:1'), [1, missing]);
 });

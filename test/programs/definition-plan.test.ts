@@ -26,11 +26,13 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
   const rc = JSON.stringify({ ensemble, propagator: 'log', pipelines: ['./site.mjs'] });
   project.write({ 'site.mjs': definitionText('site', BEFORE), 'rc.json': rc });
   const running = await startThreadkeeper(['rc.json'], { cwd: project.path });
-  const plan = async (...flags: readonly string[]) => {
-    const args = ['config', 'plan', '--client-port', String(running.clientPorts[0]), ...flags];
-    return (await typeCommand(args, { cwd: project.path })).stdout;
-  };
+  const type = async (...args: readonly string[]) =>
+    (await typeCommand([...args, '--client-port', String(running.clientPorts[0])], { cwd: project.path })).stdout;
+  const plan = (...flags: readonly string[]) => type('config', 'plan', ...flags);
   try {
+    // Only stored state makes a refusal certain.
+    await type('events', 'produce', 'hits', '--key', 'ada', '{"site":"blog"}');
+    await eventually(async () => /^blog +1$/m.test(await type('events', 'state', 'site/all')));
     assert.match(await plan(), /:\n {2}nothing to do\n$/);
     project.write({ 'site.mjs': definitionText('site', AFTER) });
     const lines = (await plan()).split('\n');
@@ -44,7 +46,7 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
       '    changes step daily',
       '    changes table site/days',
     ]);
-    assert.match(lines.join('\n'), /warning: pipeline site: table site\/now begins empty.*backfill site\/now"/);
+    assert.match(lines.join('\n'), /warning: pipeline site: table site\/now gets the past by a backfill/);
     assert.match(lines.join('\n'), /step daily continues.*backfill" for a table after it, or else .*reprocess"/);
     assert.not.match(await plan('--json'), /pipelineSteps|operator|\.merged|holds it/);
     const withSecondScan = BEFORE.replace(/}$/, "hits.scan((n) => n + 2, 0).keep({ name: 'twice' }); }");
@@ -61,7 +63,7 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
 t('an apply that would stop a definition changes nothing, and a rollback says that it restores no code', async () => {
   const project = makeProject();
   const counts = "const all = from('hits'); all.scan((n) => n + 1, 0).keep({ name: 'each' });";
-  const total = "all.keyBy(() => 'all').scan((n) => n + 1, 0, { name: 'sum' }).keep({ name: 'total' });";
+  const total = "all.scan((n) => n + 2, 0).keep({ name: 'total' });";
   const rc = { ensemble: { replicas: 1, clientPort: 0, dataDir: 'data' }, pipelines: ['./site.mjs'] };
   project.write({ 'site.mjs': definitionText('site', `{ ${counts} }`), 'rc.json': JSON.stringify(rc) });
   const running = await startThreadkeeper(['rc.json'], { cwd: project.path });
@@ -78,13 +80,13 @@ t('an apply that would stop a definition changes nothing, and a rollback says th
     project.write({ 'site.mjs': definitionText('site', `{ ${counts} ${total} }`) });
     const refused = await type('config', 'apply');
     assert.is(refused.exitCode, 2);
-    assert.match(refused.stdout, /REFUSED .* would stop pipeline site: its state is from separate partitions/);
+    assert.match(refused.stdout, /REFUSED .* would stop pipeline site: its scan steps have changed/);
     await hit(2);
 
     project.write({ 'rc.json': JSON.stringify({ ...rc, strict: false }) });
     assert.is((await type('config', 'apply')).exitCode, 0);
     await type('events', 'produce', 'hits', '--key', 'ada', '1');
-    await eventually(() => running.stderr.includes('the pipeline is held'));
+    await eventually(() => running.stderr.includes('the pipeline is blocked'));
     assert.match((await type('config', 'rollback', '1')).stdout, /restores settings, and not the code of site/);
     project.write({ 'site.mjs': definitionText('site', `{ ${counts} }`), 'rc.json': JSON.stringify(rc) });
     assert.is((await type('config', 'apply')).exitCode, 0);

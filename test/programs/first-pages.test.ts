@@ -1,9 +1,9 @@
 /**
- * The files that the README, llms.txt and the first pages of the manual have their reader save. pages.test.ts runs their other programs, and
+ * The files that the README and the first pages of the manual have their reader save. pages.test.ts runs their other programs, and
  * install/shop.test.ts those of getting-started.md, which need Zod and tsx.
  */
 
-import { appendFileSync, existsSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { whileRunning } from '../support/page-program.ts';
@@ -61,29 +61,11 @@ testPage('README.md', 'its pipeline prints what it shows, and continues after a 
   });
 });
 
-testPage('llms.txt', 'its plugins, service and tests do what it says', async (cwd) => {
-  const apart = (folder: string) => ({ cwd, env: { THREADKEEPER_DATA_DIR: folder, PORT: '0' } });
-  assert.is(await outputOf({ ...apart('shop'), main: 'main.mjs' }), '20 GBP\n30 GBP\n');
-  assert.match(await outputOf({ cwd, main: 'shop.test.mjs', nodeArgs: ['--test-reporter=tap'] }), /^# pass 2$/m);
-
-  // The service is a project of its own.
-  rmSync(join(cwd, '.threadkeeperrc.json'));
-  await whileRunning({ ...apart('service'), main: 'server.mjs' }, async (prints, server) => {
-    assert.is(await (await fetch(await prints(/^http:.*(?=\n)/m))).text(), '87d28eb2');
-    await prints(/^leader true$/m);
-    assert.is(await server.signal('SIGTERM'), 0, server.stderr);
-  });
-});
-
 testPage(
   'docs/apps.md',
   'its script, server, worker and web process count visits in one data directory',
   async (cwd) => {
-    for (const path of ['docs/web-and-worker.md', 'docs/reference/apps.md']) {
-      for (const [name, content] of readPage(path).files) writeFileSync(join(cwd, name), content);
-    }
     assert.is(await outputOf({ cwd, main: 'script.mjs' }), '1\n');
-    assert.is(await outputOf({ cwd, main: 'status.mjs' }), 'visits running\n0\n');
     await whileRunning({ cwd, main: 'server.mjs', env: { PORT: '0' } }, async (prints, server) => {
       assert.is(await (await fetch(await prints(/^http:.*(?=\n)/))).text(), 'visit 2');
       assert.is(await server.signal('SIGTERM'), 0, server.stderr);
@@ -98,7 +80,6 @@ testPage(
 );
 
 testPage('docs/configuration.md', 'a variable and an import move the data, and a secret is not shown', async (cwd) => {
-  for (const [name, code] of readPage('docs/reference/configuration.md').files) appendFileSync(join(cwd, name), code);
   for (const [folder, env] of [
     ['shop-data', {}],
     ['other-data', { THREADKEEPER_DATA_DIR: './other-data' }],
@@ -110,16 +91,13 @@ testPage('docs/configuration.md', 'a variable and an import move the data, and a
   assert.is((await typeCommand(['config', 'lint'], { cwd })).exitCode, 0);
   assert.match((await typeCommand(['config', 'print', '--origins'], { cwd })).stdout, /shop-data.*\.threadkeeperrc/);
 
-  const inPounds = { CURRENCY: 'GBP', THREADKEEPER_CONFIG: 'currency.mjs' };
-  assert.is(await outputOf({ cwd, env: inPounds, main: 'main.mjs' }), '5 GBP\n');
-
   const env = { SHOP_HOST: 'shop.example', HOOK_TOKEN: 'hidden-token' };
   const printed = await outputOf({ cwd, env }, ['config', 'print', 'forward.json']);
   assert.match(printed, /\{HOOK_TOKEN\}/);
   assert.not.match(printed, /hidden-token/);
 });
 
-testPage('docs/live-settings.md', 'its commands change a setting in a new project', async (cwd, { text }) => {
+testPage('docs/configuration.md', 'its commands change a live setting in a new project', async (cwd, { text }) => {
   await whileRunning({ cwd, main: 'banner.mjs' }, async (prints) => {
     await prints(/^0 % off$/m);
     for (const [, command = ''] of text.matchAll(/^npx threadkeeper (.+)$/gm)) {

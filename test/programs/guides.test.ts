@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { testTopology } from 'threadkeeper/testing';
 import { eventually } from '../support/eventually.ts';
-import { makePageProject, type Page, readPage } from '../support/page-files.ts';
+import { MORE_PROGRAMS, makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { whileRunning } from '../support/page-program.ts';
 import { assertQuiet } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -41,13 +41,11 @@ async function printed(program: ThreadkeeperProcess, pattern: RegExp): Promise<R
 
 /** Each page, and the heading before which its reader runs `main.mjs`. */
 const RUNS = [
-  ['docs/threads.md', '## Change the number of threads'],
+  ['docs/threads.md', '## Streams on threads'],
   ['docs/threads.md', '## The file'],
-  ['docs/threads.md', '**In the reference'],
-  ['docs/live-tables.md', '**In the reference'],
-  ['docs/own-thread.md', '**In the reference'],
-  ['docs/operators.md', '## A handler after operators'],
-  ['docs/plugin-options.md', '## Publish a plugin'],
+  ['docs/threads.md', 'The thread imports `app.mjs` again'],
+  ['docs/live-tables.md', '## Read a table'],
+  ['docs/handlers.md', '## What a handler returns'],
 ] as const;
 
 for (const [path, until] of RUNS) {
@@ -62,13 +60,13 @@ for (const [path, until] of RUNS) {
   });
 }
 
-/** The reference puts the plugins of several pages into one folder. Its own rc file replaces theirs. */
+/** The plugins of several pages, in one folder. The last rc file replaces the others. */
 function readShop(): Page {
-  const pages = ['generators', 'operators', 'plugin-options', 'reference/propagators', 'reference/plugins'];
-  return { text: '', files: new Map(pages.flatMap((name) => [...readPage(`docs/${name}.md`).files])) };
+  const pages = ['docs/generators.md', 'docs/writing-plugins.md', MORE_PROGRAMS];
+  return { text: '', files: new Map(pages.flatMap((path) => [...readPage(path).files])) };
 }
 
-t('docs/reference/plugins.md: its shop bills orders until Ctrl-C', async () => {
+t('a shop with the generator and the operator of the manual bills orders until Ctrl-C', async () => {
   await inProject(readShop(), async (cwd) => {
     const shop = new ThreadkeeperProcess([], { cwd, main: 'shop.mjs' });
     try {
@@ -79,13 +77,28 @@ t('docs/reference/plugins.md: its shop bills orders until Ctrl-C', async () => {
   });
 });
 
-t('docs/reference/plugins.md and propagators.md: the tests of their plugins pass', async () => {
+t('the test of that shop passes, and so does that of the propagator in docs/writing-plugins.md', async () => {
   await inProject(readShop(), async (cwd) => {
     copyFileSync(join(ROOT, 'examples/queue-propagator.mjs'), join(cwd, 'queue-propagator.mjs'));
     const { stdout } = await run(process.execPath, ['--test', '--test-reporter=tap'], { cwd });
     assert.match(stdout, /^# pass [1-9]/m);
     assert.match(stdout, /^# fail 0$/m);
   });
+});
+
+t('docs/queries.md: its commands print what the page shows', async () => {
+  const page = readPage('docs/queries.md');
+  const commands = [...page.text.matchAll(/^\$ npx threadkeeper (.+)\n([^$`]+)/gm)];
+  assert.is(commands.length, 2);
+  await inProject(page, (cwd) =>
+    whileRunning({ cwd, main: 'main.mjs' }, async (prints) => {
+      await prints(/^db 99\nweb 93\n{ cpu: 40 }$/m);
+      for (const [, words, shown] of commands) {
+        const { stdout, stderr } = await runThreadkeeper([], { cwd, shell: `exec "$@" ${words}` });
+        assert.is(stdout, shown, stderr);
+      }
+    }),
+  );
 });
 
 t('docs/generators.md: its orders continue after a restart', async () => {

@@ -5,7 +5,7 @@
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { recentLines } from '../../runtime/kit/logger.ts';
 import { runExample } from '../support/doc-examples/run-example.ts';
-import { makePageProject, manualPages, type Page, readPage } from '../support/page-files.ts';
+import { MORE_PROGRAMS, makePageProject, manualPages, type Page, readPage } from '../support/page-files.ts';
 import { assertNoWarnings } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
 import { typeCommand } from '../support/typed-commands.ts';
@@ -15,31 +15,28 @@ const t = suite('programs/pages');
 let servers: TestEnsemble | null = null;
 t.after(() => servers?.close());
 
-// The code of frameworks.md runs in its frameworks: see test/platforms.
 // `PAGES=jobs` runs only the pages that match.
 const chosen = new RegExp(process.env.PAGES ?? '');
-const manual = manualPages().filter((path) => !path.endsWith('/frameworks.md') && chosen.test(path));
+const manual = [...manualPages(), MORE_PROGRAMS].filter((path) => chosen.test(path));
 const pages = manual.map((path) => ({ path, page: readPage(path) }));
 
 /** The pages whose reader saves files. */
 const PROJECTS = [
   'README.md',
-  'llms.txt',
   'docs/apps.md',
-  'docs/live-settings.md',
   'docs/live-tables.md',
-  'docs/web-and-worker.md',
   'docs/configuration.md',
   'docs/deploying.md',
-  'docs/errors-and-traces.md',
+  'docs/monitoring.md',
   'docs/generators.md',
   'docs/getting-started.md',
-  'docs/operators.md',
-  'docs/plugin-options.md',
-  'docs/reference/plugins.md',
+  'docs/handlers.md',
+  'docs/queries.md',
+  'docs/recipes.md',
   'docs/testing.md',
   'docs/threads.md',
   'docs/writing-plugins.md',
+  MORE_PROGRAMS,
 ];
 
 interface Block {

@@ -1,7 +1,7 @@
 /**
  * The manual's tests of jobs and workflows, with a query to a real server before each job, step and undo. `REPEATS=50` repeats them.
  *
- * Calls such as `start` and `cancel` do not wait for real work, so each gets the `advance(0)` that docs/reference/testing.md advises, unless the clock moves next.
+ * Calls such as `start` and `cancel` do not wait for real work, so each gets the `advance(0)` that docs/testing.md#how-a-topology-differs-from-production advises, unless the clock moves next.
  */
 
 import { once } from 'node:events';

@@ -24,12 +24,12 @@ t.after.each(() => {
 const PAGES = [
   'docs/recipes.md',
   'docs/windows.md',
-  'docs/joins-and-windows.md',
-  'docs/reference/joins-and-windows.md',
-  'docs/reference/live-tables.md',
-  'docs/reference/time.md',
+  'docs/joins.md',
+  'docs/live-tables.md',
+  'test/programs/more-recipes.md',
 ];
-/** A definition or an rc file, and the table that has to follow it. */
+const OPENING = "import { definePipeline } from 'threadkeeper/streams';\n";
+/** A stream or an rc file, and the table that has to follow it. */
 const EXAMPLE = /^```(js|json)\n([\s\S]+?)^```\n\n((?:\|.+\n)*)/gm;
 
 const cellsOf = (row: string) =>
@@ -48,12 +48,15 @@ async function loadDefinition(code: string) {
 }
 
 /** The clock follows the rows, as it would live. */
-async function playTable(config: object, table: string): Promise<void> {
+async function playTable(config: object, table: string, section = ''): Promise<void> {
   const [header = [], , ...rows] = table.trim().split('\n').map(cellsOf);
   const firstOutput = header.findIndex((cell) => cell.startsWith('→'));
   const isShown = rows.some((row) => valuesOf(row.at(-1)).length > 0);
   assert.ok(isShown && firstOutput > 0, 'a table with the input and the output follows the example');
 
+  // Without idleMs, a row without an event lets the time pass only after events that have no time of their own.
+  const showsSilence =
+    !section.includes('idleMs') && rows.some((row) => row.slice(2, firstOutput).every((cell) => cell === ''));
   const clock = new VirtualClock(timeOf(rows[0]?.[0]).getTime());
   const topology = await testTopology({ ...config, clock });
   try {
@@ -61,7 +64,8 @@ async function playTable(config: object, table: string): Promise<void> {
       const [time, key] = [timeOf(row[0]), row[1]];
       await topology.advance(Math.max(0, time.getTime() - clock.now()));
       const type = row[header.indexOf('type')] ?? 'example';
-      const event = { type, time: time.toISOString(), ...(key && { partitionkey: key }) };
+      const isOwnTime = !showsSilence || time.getTime() < clock.now();
+      const event = { type, ...(isOwnTime && { time: time.toISOString() }), ...(key && { partitionkey: key }) };
       for (const [at, [topic]] of header.slice(0, firstOutput).map(spansOf).entries())
         for (const data of valuesOf(row[at])) await topology.publish(topic ?? '', { ...event, data });
       for (let at = firstOutput; at < header.length; at += 1) {
@@ -73,37 +77,77 @@ async function playTable(config: object, table: string): Promise<void> {
       }
       topology.forget();
     }
-    assert.equal(topology.deadLetters(), []);
+    const causes = topology.deadLetters().map(({ setAside, cause }) => setAside?.cause ?? cause.message);
+    assert.equal(causes, section.includes('is *late*') ? ['late'] : []);
   } finally {
     await topology.close();
   }
 }
 
 for (const path of PAGES) {
-  const [introduction = '', ...sections] = readPage(path).text.split('\n## ');
-  const [, opening] = /`(import .+?)`/.exec(introduction) ?? [];
-  for (const section of sections) {
+  const { text, files } = readPage(path);
+  const saved = [...files.values()];
+  for (const section of text.split('\n## ').slice(1)) {
     for (const [, language, code = '', table = ''] of section.matchAll(EXAMPLE)) {
+      // The files of a project have tests of their own.
+      if (saved.includes(code)) continue;
       t(`${path}, ${section.split('\n')[0]}: the pipeline writes what the table shows`, async () => {
-        await playTable(language === 'js' ? await loadDefinition(`${opening};\n${code}`) : JSON.parse(code), table);
+        await playTable(language === 'js' ? await loadDefinition(OPENING + code) : JSON.parse(code), table, section);
       });
     }
   }
 }
 
-t('docs/importing.md: a reprocess turns its history into the rows that it shows', async () => {
-  const { text, files } = readPage('docs/importing.md');
-  const [hourly] = JSON.parse(files.get('.threadkeeperrc.json') ?? '').pipelines;
-  const history = (text.match(/^\{"specversion".+$/gm) ?? []).map((line) => JSON.parse(line));
+t('docs/recipes.md: each payment gets the limit that the znode had at its time, also in a reprocess', async () => {
+  const { text, files } = readPage('docs/recipes.md');
+  const [, table = ''] = /## A setting from a znode[\s\S]+?\n((?:\|.+\n)+)/.exec(text) ?? [];
+  const [, , ...rows] = table.trim().split('\n').map(cellsOf);
+  const { topics, pipelines } = JSON.parse(files.get('.threadkeeperrc.json') ?? '');
+  const clock = new VirtualClock(timeOf(rows[0]?.[0]).getTime());
+  const stream = await loadDefinition(files.get('large.mjs') ?? '');
+  const topology = await testTopology({ ...stream, topics, pipelines: pipelines.slice(1), clock });
+  const takeAlerts = async () => {
+    await topology.advance(10_000);
+    const alerts = topology.events('alerts').map(({ event }) => event.data);
+    topology.forget();
+    return alerts;
+  };
+  const pay = (data: unknown) => topology.publish('payments', { type: 'payment', partitionkey: 'ada', data });
+  try {
+    for (const [time, , limit, payment, alerts] of rows) {
+      await topology.advance(timeOf(time).getTime() - clock.now());
+      for (const value of spansOf(limit)) await topology.znodes.put('/limit', value);
+      for (const cents of valuesOf(payment)) await pay(cents);
+      assert.equal(await takeAlerts(), valuesOf(alerts), `at ${time}`);
+    }
+    await topology.reprocess('large');
+    assert.equal(await takeAlerts(), [700]);
+
+    await topology.znodes.remove('/limit');
+    await topology.advance(1000);
+    for (const cents of [950, 1001]) await pay(cents);
+    assert.equal([await takeAlerts(), topology.deadLetters()], [[1001], []], 'the default applies again');
+  } finally {
+    await topology.close();
+  }
+});
+
+t('docs/changing-streams.md: a reprocess counts the imported history in its hours', async () => {
+  const lines = readPage('docs/changing-streams.md').text.match(/^\{"specversion".+$/gm) ?? [];
+  const window = { tumbling: { sizeMs: 3_600_000 }, aggregates: { wh: { by: 'sum', of: 'data.wh' } } };
+  const hourly = { name: 'hourly', topic: 'readings', operators: [{ use: 'window', options: window }], to: 'hours' };
   const clock = new VirtualClock(Date.parse('2026-05-01T00:00Z'));
   const topology = await testTopology({ propagator: 'log', pipelines: [hourly], clock });
   try {
-    await topology.publish('readings', [{ type: 'reading', partitionkey: 'hall', data: { wh: 1 } }, ...history]);
+    const live = { type: 'reading', partitionkey: 'hall', data: { wh: 1 } };
+    await topology.publish('readings', [live, ...lines.map((line) => JSON.parse(line))]);
     await topology.reprocess('hourly', { countLate: true });
     await topology.catchUp('hourly');
     const hours = topology.events('hours').map(({ event }) => propertiesOf(event.data));
-    const rows = hours.map(({ key, start, wh }) => `| ${key} | ${start} | ${wh} |`);
-    assert.equal(rows.sort(), text.match(/^\| \w+ \| 2026.+$/gm));
+    assert.equal(hours.map(({ key, start, wh }) => `${key} ${start} ${wh}`).sort(), [
+      'attic 2026-02-01T00:00:00.000Z 7',
+      'hall 2026-02-01T00:00:00.000Z 12',
+    ]);
   } finally {
     await topology.close();
   }
@@ -111,9 +155,7 @@ t('docs/importing.md: a reprocess turns its history into the rows that it shows'
 
 t('docs/recipes.md: the service call survives an outage of a minute', async () => {
   const [, code] = /## A service call[\s\S]+?```js\n([\s\S]+?)```/.exec(readPage('docs/recipes.md').text) ?? [];
-  const topology = await testTopology(
-    await loadDefinition(`import { definePipeline } from 'threadkeeper/streams';\n${code}`),
-  );
+  const topology = await testTopology(await loadDefinition(OPENING + code));
   const usual = rates;
   const refused = () => Promise.reject(new TypeError('fetch failed'));
   const overloaded = async () => new Response('', { status: 503 });

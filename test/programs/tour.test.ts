@@ -1,4 +1,4 @@
-/** The tour of docs/demo.md: the configuration of `npm start`, with one replica, on free ports and in a temporary data directory. */
+/** The demo of docs/getting-started.md: the configuration of `npm start`, with one replica, on free ports and in a temporary data directory. */
 
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -61,6 +61,8 @@ async function assertLiveTable(demo: ThreadkeeperProcess): Promise<void> {
     const [, start = ''] = /"start": ?"(.*?)"/.exec(await ask(demo, 'events state dashboard/areas California')) ?? [];
     return start > now;
   }, SLOWLY);
+  const query = ['query', 'select * from "dashboard/areas" limit 10', '--pid', String(demo.pid)];
+  assert.match((await typeCommand(query)).stdout, /^California /m);
   assert.not.match(await ask(demo, 'status --json'), /"late": ?[1-9]/);
 }
 

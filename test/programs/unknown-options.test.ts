@@ -40,7 +40,7 @@ const quiet = { env: {}, log() {} };
 const order = defineWorkflow({ name: 'order', async run() {} });
 const pluginApps: PluginApp[] = [];
 const plugins = [definePlugin({ name: 'caller', apply: (host) => void pluginApps.push(host.app) })];
-const config = { ensemble: { dataDir: folder.path, replicas: 1, clientPort: null } };
+const config = { ensemble: { dataDir: folder.path, replicas: 1, clientPort: null }, topics: { positions: {} } };
 const runtime = await start({ config, ...quiet });
 const guest = await joinRuntime({ config, ...quiet });
 const app = defineApp({ config: { ensemble: { inMemory: true } }, plugins, signals: false, ...quiet });
@@ -101,6 +101,7 @@ const ARGUMENTS: Readonly<Record<string, (options: object, stream: unknown) => r
   ),
   runsOf: (options) => [topology, order, options],
   'Stream.scan': (options) => [run, 0, options],
+  'Stream.filter': (options) => [run, options],
   'Stream.mapAsync': (options) => [run, options],
   'Stream.groupBy': (options) => [run, options],
   'Stream.window': (options) => [{ tumbling: { sizeMs: 1 } }, options],
@@ -171,6 +172,26 @@ t('each call and definition refuses an unknown option, and lists all that its ty
 
 t("the options of a run's start, which its type spreads, are checked too", async () => {
   await assert.rejects(runsOf(topology, order).start(1, unchecked({ delay: 5 })), /start has no option "delay"/);
+});
+
+t('an invalid position is refused, and moves no group', async () => {
+  const consumer = await runtime.consumer('positions', { group: 'reader' });
+  for (const place of [new Date(), 'earliest', { time: 5 }, { offset: 1, partition: 0 }, { timeMs: Number.NaN }]) {
+    await assert.rejects(consumer.seek(unchecked(place)), /seek: expected "start", "end"/);
+    await assert.rejects(runtime.consumer('positions', unchecked({ group: 'new', from: place })), /from: expected/);
+    assert.throws(
+      () => runtime.consume('positions', unchecked<never>({ group: 'new', from: place }), run),
+      /from: expected/,
+    );
+  }
+  await consumer.close();
+});
+
+t('an emitted event whose key is beside it fails, and is not stored without that key', async () => {
+  const events = [{ topic: 'keyed', event: { type: 'order' }, key: 'ada' }];
+  const emitting = await testTopology({ pipelines: [{ name: 'keyed', topic: 'keyed', handler: () => ({ events }) }] });
+  await assert.rejects(emitting.request('keyed', { type: 'start' }), /events\[0\] has no option "key".*partitionkey/);
+  await emitting.close();
 });
 
 t('a refusal suggests the nearest name, and an undefined option is no mistake', async () => {

@@ -22,8 +22,8 @@ import { Sales, type ShopOptions, ShopProcess } from './definitions/shop-process
 const t = suite('release/data-format', { timeoutMs: 400_000 });
 const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.4']) };
 const PATIENCE = { withinMs: 120_000, everyMs: 200 };
-const RAISED = 'the data has format 18 now';
-const REFUSAL = /format 18, which needs a newer Threadkeeper/;
+const RAISED = 'the data has format 19 now';
+const REFUSAL = /format 19, which needs a newer Threadkeeper/;
 const cleanUps: (() => unknown)[] = [];
 
 t.after.each(async () => {
@@ -229,6 +229,7 @@ t('on Kafka, a crash after any write of the upgrade leads to the same znodes', a
       checked: nothing,
       hooks: unchecked<never>(null),
       topics: async () => unchecked<never>(null),
+      nowMs: 0,
     };
     const run = upgradeData({ ...host, znodes: crashing, log: seams.log, origin: '', ownId: 'new', async wait() {} });
     return await run.then(
@@ -237,7 +238,7 @@ t('on Kafka, a crash after any write of the upgrade leads to the same znodes', a
     );
   };
   const outcomes: Record<string, string>[] = [];
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     for (const [path, data] of written) await client.create(`/threadkeeper${path}`, data);
     isDone = await upgrade(outcomes.length);
     await upgrade(Infinity);

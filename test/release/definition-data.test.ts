@@ -89,7 +89,7 @@ t(
     assert.match(lines.join('\n'), 'the pause of last.handler no longer stops its values');
     await runtime.stop();
     await assertContinues(dataDir);
-    await assert.rejects(openShop(OLD, dataDir), /format.18.*needs.a.newer/);
+    await assert.rejects(openShop(OLD, dataDir), /format.19.*needs.a.newer/);
   },
 );
 
@@ -142,7 +142,7 @@ t('a setState that still waits in its key keeps its entries too', async () => {
 t('a kill at each step of the conversion changes no result', async () => {
   const dataDir = copyOfData();
   const steps = new Set<string>();
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     const shop = new ShopProcess(THIS_CHECKOUT, {
       cwd: directory.path,
       config: configOf(dataDir),

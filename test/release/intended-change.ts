@@ -25,6 +25,8 @@ export interface Correction {
   correct?(lines: Lines, subject: string): Lines;
   /** Lines that this build may add, where the release's trace cannot say how many. */
   readonly added?: RegExp;
+  /** Fields that this build may add within a line. It is a global pattern. */
+  readonly addedFields?: RegExp;
 }
 
 /** These readers may be late in these programs. */

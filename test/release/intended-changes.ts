@@ -5,6 +5,7 @@
 
 import type { Lines } from './behaviour/trace.ts';
 import type { IntendedChange } from './intended-change.ts';
+import type { Definition } from './oracle/plan.ts';
 
 export const INTENDED_CHANGES: readonly IntendedChange[] = [
   {
@@ -24,9 +25,20 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     change: 'deprecated functions are gone',
     types: [/^(observeTime|watermark) in threadkeeper\/plugin: a removed name$/],
   },
+  {
+    change: 'That range excludes 0.2.0',
+    manual: [
+      'programs/plugin template: its own test passes',
+      'programs/plugin template: threadkeeper start loads it by the name of its package, and its handler writes what it was sent',
+    ],
+  },
   { change: 'such as `addEntryPoint`', types: [/^StateTopic\.(loadOperators|problem): a removed name$/] },
   { change: 'in favour of `checkOptionNames`', types: ['warnOfUnknownOptions in threadkeeper/plugin: a removed name'] },
   { change: '`as` also takes an observable', types: ['PluginApp.members(options).as: a wider output'] },
+  {
+    change: 'later pipelines also wait for what such a step is going to emit',
+    promptness: { programs: ['beside-open-join-without-idle'], readers: ['tumbling', 'defined-window'] },
+  },
   { change: 'the member `partOf`', types: ['PipelineStatus.partOf: a removed name'] },
   {
     change: 'for anything but an app, a runtime or a test topology',
@@ -50,8 +62,20 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     },
   },
   {
+    change: 'Such a value becomes a dead letter',
+    behaviour: { programs: ['operators'], added: /^dead letter \{"attempts":1,.*"pipeline":"p",/ },
+  },
+  {
     change: 'A failed job stays until you',
     behaviour: { programs: ['stored-deeds'], correct: (lines) => lines.map(withoutExpiryOfFailedJob) },
+  },
+  {
+    change: 'ignores one that no table needs',
+    // A fixed window has `lateMs` in the draws, but a sliding one has no such option.
+    oracle: [
+      { where: (definition, { kind }) => keepsSliding(definition) && kind === 'discard', fields: 'all' },
+      { where: (definition, { kind }) => keepsSliding(definition) && kind.endsWith('count'), fields: ['late'] },
+    ],
   },
   {
     change: 'A failed run is final',
@@ -67,6 +91,33 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
       programs: ['workflows', 'handovers'],
       correct: (lines, subject) => (subject.endsWith(', handled') ? lines.filter((type) => type !== 'unknown') : lines),
       added: /^dead letter \{"attempts":1,.*"pipeline":"(flow|job)",.*"type":"(a|b|unknown)"\}$/,
+    },
+  },
+  {
+    change: 'It resolves once its decision is stored',
+    // A job that has ended meanwhile no longer gets the command.
+    behaviour: {
+      programs: ['handovers'],
+      correct: (lines, subject) =>
+        subject.startsWith('cancel of a selection while returning, fresh/target, handl')
+          ? lines.filter((type) => type !== 'threadkeeper.run.cancel')
+          : lines,
+    },
+  },
+  {
+    change: 'It resolves once its decision is stored',
+    behaviour: {
+      programs: ['stored-jobs'],
+      correct: (lines, subject) =>
+        subject.includes('/decision/') ? lines.map((line) => line.replace(/\]\}"\}$/, '],\\"order\\":1}"}')) : lines,
+    },
+  },
+  {
+    change: 'The first worker writes data format 19',
+    // By these times, a `cancel` of a selection spares a job that has failed or was retried after the call.
+    behaviour: {
+      programs: ['stored-jobs', 'stored-deeds', 'stored-workflows'],
+      addedFields: /,\\"(failedMs|postponedAtMs|reopenedAtMs)\\":\d+/g,
     },
   },
 ];
@@ -89,4 +140,8 @@ function withoutOldRules(record: string): string {
   return record
     .replaceAll(',\\"rejectsCallers\\":false', '')
     .replace('{\\"status\\":\\"running\\"},{\\"status\\":\\"failed\\"}]', '{\\"status\\":\\"running\\"}]');
+}
+
+function keepsSliding({ steps, tables }: Definition): boolean {
+  return tables.length > 0 && JSON.stringify(steps).includes('"sliding":');
 }

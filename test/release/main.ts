@@ -1,4 +1,4 @@
-/** Holds a change against the last release: see docs/contributing.md. Its last line is `N passed, N failed, N skipped`. */
+/** Holds a change against the last release: see CONTRIBUTING.md. Its last line is `N passed, N failed, N skipped`. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

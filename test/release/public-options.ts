@@ -2,14 +2,7 @@
 
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  API,
-  type Checker,
-  type Symbol as Member,
-  SignatureKind,
-  SymbolFlags,
-  type Type,
-} from 'typescript/unstable/sync';
+import { API, type Checker, type Symbol as Member, SignatureKind, SymbolFlags, type Type } from 'typescript/sync';
 import { entriesOf, THIS_CHECKOUT } from '../support/releases.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import {
@@ -43,7 +36,7 @@ export function findOptionsParameters(): OptionsParameter[] {
   try {
     const entries = entriesOf(THIS_CHECKOUT).map((entry) => `threadkeeper${entry.slice(1)}`);
     const config = writeProject(folder, entries);
-    const checker = api.updateSnapshot({ openProjects: [config] }).getProject(config)?.checker;
+    const checker = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)?.checker;
     if (checker === undefined) throw new Error(`the compiler cannot open ${config}`);
     const seen = new Set<Member>();
     return entries.flatMap((entry, at) =>

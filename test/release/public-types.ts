@@ -2,7 +2,7 @@
 
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { API, type Symbol as Member, type Project, SymbolFlags } from 'typescript/unstable/sync';
+import { API, type Symbol as Member, type Project, SymbolFlags } from 'typescript/sync';
 import { entriesOf, THIS_CHECKOUT } from '../support/releases.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import type { IntendedChange, Verdict } from './intended-change.ts';
@@ -28,7 +28,7 @@ export function findTypeBreaks(release: string, change: string): string[] {
     const config = join(folder, 'tsconfig.json');
     // Both packages have the same name and version. By default, the compiler would take them for one.
     writeFileSync(config, JSON.stringify({ compilerOptions: { ...compilerOptions, deduplicatePackages: false } }));
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config);
+    const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config);
     if (project === undefined) throw new Error(`the compiler cannot open ${config}`);
     return compareExports(project, exportsOf(project, files), exportsOf(project, newFiles));
   } finally {

@@ -14,7 +14,7 @@ import {
   SignatureKind,
   type Type,
   TypeFlags,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 import {
   alternativesOf,
   closest,

@@ -1,6 +1,6 @@
 /** What type-comparison.ts asks about a single type. */
 
-import { isParameterDeclaration } from 'typescript/unstable/ast/is';
+import { isParameterDeclaration } from 'typescript/ast/is';
 import {
   type Checker,
   type Symbol as Member,
@@ -10,7 +10,7 @@ import {
   SymbolFlags,
   type Type,
   TypeFlags,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 
 /** Null for a literal type, which the compiler calls `__type` or the like. */
 export function nameOf(symbol: Member | undefined): string | null {

@@ -20,8 +20,8 @@ const ROOTS = {
   older: await builtRelease(RELEASES['0.1.2']),
 };
 const PATIENCE = { withinMs: 90_000, everyMs: 200 };
-const REFUSAL = /format.18.*needs.a.newer/;
-const RAISED = 'has format 18 now';
+const REFUSAL = /format.19.*needs.a.newer/;
+const RAISED = 'has format 19 now';
 const cleanUps: (() => unknown)[] = [];
 
 t.after.each(async () => {

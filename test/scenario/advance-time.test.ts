@@ -7,6 +7,8 @@ import { countsIn, crashAfter, MINUTE_MS, pastAt, reading, type Topology, window
 
 const t = suite('scenario/advance-time');
 const SUM = { by: 'type', aggregates: { count: { by: 'sum', of: 'data.count' } } };
+/** A window's result has the time of its end, which is in the next window. */
+const AT_START = { use: 'map', options: { time: 'data.start' } };
 
 let topology: Topology;
 t.after.each(() => topology.close());
@@ -36,7 +38,7 @@ for (const use of ['memory', 'log']) {
 }
 
 t('a window after a window gets all its results first', async () => {
-  await open([counting(windowOf(1, { outOfOrderMs: 60 * MINUTE_MS }), windowOf(60, SUM))]);
+  await open([counting(windowOf(1, { outOfOrderMs: 60 * MINUTE_MS }), AT_START, windowOf(60, SUM))]);
   await topology.publish(
     'readings',
     keys(700, (at) => at % 50),
@@ -61,7 +63,7 @@ t('a window after a join waits for the events that the join still holds', async 
 });
 
 const TWO_STEPS = [
-  counting(windowOf(1, { outOfOrderMs: 60 * MINUTE_MS })),
+  counting(windowOf(1, { outOfOrderMs: 60 * MINUTE_MS }), AT_START),
   { name: 'totals', topic: 'out', operators: [windowOf(10, SUM)], to: 'sums' },
 ];
 const topics = { out: { partitions: 1 } };
@@ -88,8 +90,7 @@ t('no result is late in a later pipeline, and a start completes it after a crash
     await topology.close();
   }
   assert.ok(outcomes.length > 3, `${outcomes.length} commits`);
-  // A window's result has the time of its end.
-  assert.equal([...new Set(outcomes)], ['window@0=270 window@10=300 window@20=300 window@30=30']);
+  assert.equal([...new Set(outcomes)], ['window@0=300 window@10=300 window@20=300']);
 });
 
 t('it waits for the events that a feeder has yet to pass on, unless that is paused', async () => {

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
 import { defineHandler, definePropagator } from '../../core/hooks/define.ts';
-import type { JobRecord } from '../../plugins/job/record.ts';
 import { options as kafkaOptions } from '../../plugins/propagators/kafka/options.ts';
 import { openKafkaTopic } from '../../plugins/propagators/kafka/topic.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
@@ -102,16 +101,6 @@ t.after(async () => {
   await Promise.all([a?.stop(), b?.stop()]);
   await server?.close();
   stores.remove();
-});
-
-t('a job is stored in the long form, which a worker of data format 11 reads during a rolling deploy', async () => {
-  const jobs = runsOf(a, jobOf('a'));
-  await jobs.start(7, { key: 'long' });
-  await jobs.result('long');
-  const [stored] = await collect(a.states('job', { prefix: 'long', raw: true }));
-  const { job }: JobRecord = unchecked(stored?.state);
-  assert.equal([job?.number, job?.start.data.value, job?.run?.status], [0, 7, 'done']);
-  await a.setState('job', 'long', { state: null });
 });
 
 t('an erase covers an event that waits to be forwarded, and those that were read with it', async () => {

@@ -235,6 +235,22 @@ t('an old name stays in use, even without strict', async () => {
   await reload(loose({ name: a, topic: 'other', handler: plain }));
 });
 
+t('operators that would part a handler from its state are refused, and so is their removal', async () => {
+  const { configOf, restart, reload, a, topic } = await newLife();
+  const alone = [{ name: a, topic, handler: { use: counter } }];
+  const split = [{ name: a, topic, operators: ['dedupe'], handler: { use: counter, order: 'key' } }];
+  const lost = /would lose its 1 key with state and 1 timer/;
+  await restart(configOf(alone));
+  await ask(topic, 'ada');
+  await assert.rejects(reload(configOf(split)), lost);
+  await assert.rejects(restart(configOf(split)), lost);
+  await restart(configOf(split, { strict: false }));
+  assert.is(await ask(topic, 'ada'), 1);
+  await restart(configOf(split));
+  const { strict: _, ...byDefault } = configOf(alone);
+  await assert.rejects(restart(byDefault), lost);
+});
+
 t('a rename keeps the pause, the checkpoint, and the events between operators and their handler', async () => {
   const { configOf, restart, reload, a, b, c, topic } = await newLife();
   const generator = { use: 'load', options: { count: 20 } };

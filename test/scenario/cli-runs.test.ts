@@ -266,17 +266,21 @@ t('send refuses an event for a run that has ended, and stores nothing', async ()
   assert.equal([exitCode, await app.deadLetters('naps')], [1, []]);
 });
 
-t('a cancel of more runs than one request names is one decision, which a pause stores', async () => {
-  const mails = runsOf(app, mail);
-  const keys = Array.from({ length: 220 }, (_, at) => `many/${at % 2}/${at}`);
-  await Promise.all(keys.map((key) => mails.start({}, { key, delayMs: 3_600_000 })));
-  await app.catchUp('mail');
-  assert.equal(await json('runs cancel mail --prefix many/0/ --yes'), { pipeline: 'mail', cancelled: 110 });
-  await app.pause('mail');
-  assert.equal(await json('runs cancel mail --prefix many/ --yes'), { pipeline: 'mail', cancelled: 0, stored: 110 });
-  await app.resume('mail');
-  await eventually(async () => (await app.countStates('mail', { by: 'status', prefix: 'many/' })).cancelled === 220);
-});
+t(
+  'a cancel of more runs than one request names is one decision, which a pause stores, and covers unread starts',
+  async () => {
+    const mails = runsOf(app, mail);
+    const keys = Array.from({ length: 220 }, (_, at) => `many/${at % 2}/${at}`);
+    await Promise.all(keys.map((key) => mails.start({}, { key, delayMs: 3_600_000 })));
+    await app.catchUp('mail');
+    assert.equal(await json('runs cancel mail --prefix many/0/ --yes'), { pipeline: 'mail', cancelled: 110 });
+    await app.pause('mail');
+    await mails.start({}, { key: 'many/unread', delayMs: 3_600_000 });
+    assert.equal(await json('runs cancel mail --prefix many/ --yes'), { pipeline: 'mail', cancelled: 0, stored: 110 });
+    await app.resume('mail');
+    await eventually(async () => (await app.countStates('mail', { by: 'status', prefix: 'many/' })).cancelled === 221);
+  },
+);
 
 t('remove deletes the ended runs that you choose, once you have confirmed that', async () => {
   const mails = runsOf(app, mail);

@@ -290,9 +290,10 @@ t('the next start finishes an erase that a kill has interrupted; the command lin
 });
 
 /** Starts these pipelines, runs `use`, and stops. */
+/** Not strict, because some tests remove a handler that has data. */
 async function during(name: string, pipelines: readonly object[], use: (runtime: Runtime) => Promise<unknown>) {
   const { config, dataDir } = shop(name);
-  const runtime = await start({ config: { ...config, pipelines } as object, log: () => {} });
+  const runtime = await start({ config: { ...config, pipelines, strict: false } as object, log: () => {} });
   await use(runtime).finally(() => runtime.stop());
   return dataDir;
 }
@@ -320,7 +321,7 @@ t('it empties the stores that a changed storeDir or a removed handler has left',
     await during(name, [CARTS], (runtime) => runtime.request('items', { type: 'add', partitionkey: mark }));
     const { config, dataDir } = shop(name, name === 'storeDir' ? { storeDir: join(directory.path, 'stores') } : {});
     const pipelines = [name === 'storeDir' ? CARTS : { name: 'carts', topic: 'items' }];
-    const runtime = await start({ config: { ...config, pipelines }, log: () => {} });
+    const runtime = await start({ config: { ...config, pipelines, strict: false }, log: () => {} });
     await runtime.erase(mark, { topics: ['items'] }).finally(() => runtime.stop());
     assert.equal(filesWith(dataDir, mark), [], name);
   }
@@ -469,9 +470,7 @@ for (const by of ['key', 'prefix']) {
           ({ detail }) => /^topic (\S+) is external: it gets/.exec(detail)?.[1] ?? [],
         );
         assert.equal(withTombstones, ['table', 'carts.state']);
-        assert.ok(
-          left.some(({ detail }) => detail.startsWith('topic items is external: it keeps the records. Unread')),
-        );
+        assert.ok(left.some(({ detail }) => detail.startsWith('topic items is external: it keeps the records. Your')));
         const { events } = await (await (await broker.eventLog()).reader('table')).read(0, 0, 1 << 20);
         assert.equal(
           events.map(({ event }) => [event.partitionkey, event.data]),
@@ -562,7 +561,7 @@ t('an erase keeps the events that share records with its own in a backlog, also 
     await untilStored(runtime, 199);
   });
   await during('packs', [{ name: 'jobs', topic: 'jobs', generator: silent }], async (runtime) => {
-    const { left } = await runtime.erase({ prefix: mark });
+    const { left } = await runtime.erase({ prefix: mark }, { topics: [] });
     assert.match(JSON.stringify(left), 'jobs.state keeps events that were read ahead');
   });
   const dataDir = await during('packs', held, async (runtime) => {

@@ -204,7 +204,7 @@ const ROWS: Record<Name, Row> = {
   idleMs: { value: 50, warns: NOWHERE },
 };
 
-/** A start that refuses the setting by name counts as a warning. */
+/** A definition or a start that refuses the setting by name counts as a warning. */
 async function outcomeOf(
   kind: Kind,
   name: string,
@@ -213,14 +213,18 @@ async function outcomeOf(
 ): Promise<string> {
   const [outer = '', inner] = name.split('.');
   const setting = { [outer]: inner === undefined ? value : { [inner]: value } };
-  const trial = new Trial(
-    hasBatches && kind === 'handler' ? 'batches' : kind,
-    resolveSettings(needs, place && { [place]: setting }),
-  );
+  let trial: Trial | undefined;
   try {
-    const refusal = await trial.rig.restart().catch((error: Error) => error.message);
-    if (refusal?.includes(outer) || trial.hasLogged(outer)) return 'warns';
-    assert.is(refusal, undefined);
+    const settings = resolveSettings(needs, place && { [place]: setting });
+    trial = new Trial(hasBatches && kind === 'handler' ? 'batches' : kind, settings);
+    await trial.rig.restart();
+  } catch (error) {
+    await trial?.rig.close();
+    if (String(error).includes(outer)) return 'warns';
+    throw error;
+  }
+  try {
+    if (trial.hasLogged(outer)) return 'warns';
     return (await works?.(trial)) ? 'works' : 'nothing';
   } finally {
     await trial.rig.close();

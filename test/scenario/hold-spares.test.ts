@@ -40,7 +40,7 @@ function slow(resultOf: (event: CloudEvent) => object): object {
 /** Another writer publishes to the window's topic each second. */
 async function playLive(seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second += 1) {
-    await topology.publish('a', { type: 't' });
+    await topology.publish('a', { type: 't', time: nowText() });
     await topology.advance(1000);
   }
 }

@@ -69,7 +69,7 @@ async function read(client: KafkaClient, topic: string): Promise<readonly string
 }
 
 function* valuesIn(records: Buffer): Iterable<string> {
-  for (let at = 0; at < records.length; ) {
+  for (let at = 0; at < records.length;) {
     const header = readBatchHeader(records, at);
     const batch = records.subarray(at, at + header.bytes);
     for (const record of recordsIn(batch, header, decompress)) yield record.value?.toString() ?? '';

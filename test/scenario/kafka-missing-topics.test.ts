@@ -101,6 +101,8 @@ t('a failed event waits for its topic, which may have a retention if the configu
   assert.is(await first.request('e', { type: 'good', partitionkey: 'bob' }), 1);
   await first.stop();
   await create('e.dead-letters', { 'retention.ms': '86400000' });
+  // Commits to a declared topic need their copies.
+  await create('threadkeeper.commits', { 'cleanup.policy': 'compact' });
   const second = await begin(['e'], { create: false }, { topics: { 'e.dead-letters': {} } });
   assert.is(await second.request('e', { type: 'good', partitionkey: 'ada' }), 1);
   assert.is((await second.deadLetters('e')).length, 1);

@@ -175,7 +175,7 @@ t('other clients get their metadata while topics are deleted', async () => {
   const deleting = (async () => {
     for (const name of names) await log.deleteTopic(name);
   })();
-  for (let left = names.length; left > 0; ) left = (await client.ask(apis.metadata, 9, { topics: null })).topics.length;
+  for (let left = names.length; left > 0;) left = (await client.ask(apis.metadata, 9, { topics: null })).topics.length;
   await deleting;
 });
 

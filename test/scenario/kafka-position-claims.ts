@@ -111,7 +111,7 @@ export function testPositions(t: ReturnType<typeof suite>, brokers: string): voi
     assert.equal(await offsetsOf('bill'), ['0', '0']);
   });
 
-  t('a pipeline with state and no position is held, also after a restart, and both ways out work', async () => {
+  t('a pipeline with state and no position is blocked, also after a restart, and both ways out work', async () => {
     const first = await startApp('first', [plain, balance]);
     await first.publish('calls', calls(20));
     assert.equal([await totalOf(first, 'plain'), await totalOf(first, 'balance')], [20, 20]);
@@ -123,12 +123,12 @@ export function testPositions(t: ReturnType<typeof suite>, brokers: string): voi
     // A start does not wait for the look at the state topic.
     const held = async () => {
       const { findings = [] } = await second.status();
-      const own = findings.filter((one) => JSON.stringify(one).includes('it is held: it has state, but neither'));
+      const own = findings.filter((one) => JSON.stringify(one).includes('it is blocked: it has state, but neither'));
       return own.map(({ pipeline }) => pipeline).sort();
     };
     await eventually(async () => (await held()).join() === 'balance,plain', PATIENCE);
     assert.match(lines.join('\n'), `--group ${prefix}balance --topic ${prefix}calls --reset-offsets`);
-    await assert.rejects(second.catchUp('balance'), /is held/);
+    await assert.rejects(second.catchUp('balance'), /is blocked/);
 
     await second.reprocess('plain');
     await setOffsets('balance', await admin.fetchTopicOffsets(`${prefix}calls`));

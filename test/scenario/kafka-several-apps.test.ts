@@ -28,7 +28,7 @@ t.after.each(async () => {
 });
 t.after(() => stores.remove());
 
-async function startApp(name: string, options: { readonly prefix?: string } = {}): Promise<Runtime> {
+async function startApp(name: string, options: { readonly prefix?: string } = {}, more = {}): Promise<Runtime> {
   const use = defineHandler<undefined, number>({
     name: 'count',
     state: true,
@@ -44,6 +44,7 @@ async function startApp(name: string, options: { readonly prefix?: string } = {}
     ensemble: { connect: `127.0.0.1:${broker.clientPorts[0]}/${name}`, storeDir: `${stores.path}/${lines.push('')}` },
     propagator: { use: 'kafka', options: { brokers, partitions: 2, sessionTimeoutMs: 6000, ...options } },
     pipelines: [{ name: 'work', topic: 'in', handler: { use, threads: 0 } }],
+    ...more,
   };
   const app = await start({ config, log: (_, text) => void lines.push(`${name}: ${text}`) });
   apps.push(app);
@@ -92,12 +93,29 @@ t('a new ensemble continues with the state of one that has stopped, and warns', 
   assert.match(logOf('new'), /another ensemble has read topic in in group work.* its own prefix/);
 });
 
-t('an app whose prefix has changed says that its old events and state stay behind', async () => {
+t('a drain right after the start waits for the partitions, and handles their backlog', async () => {
+  const first = await startApp('app');
+  await first.pause('work');
+  await first.publish('in', { type: 'stored', partitionkey: 'ada' });
+  await first.stop();
+  const second = await startApp('app');
+  await second.resume('work');
+  assert.is(await second.pipelines.drain(), true);
+  assert.equal(handled, ['app in stored']);
+});
+
+t('a changed prefix is refused, unless you choose to leave the old events and state behind', async () => {
   const before = await startApp('app');
   await ask(before, 'app');
   await before.stop();
-  assert.is(await ask(await startApp('app', { prefix: 'v2.' }), 'app'), 1);
-  assert.match(logOf('app'), /group v2\.work begins in topic v2\.in, but has read another topic/);
+  await assert.rejects(
+    startApp('app', { prefix: 'v2.' }),
+    /empty topics under the prefix "v2\.", and leave its events/,
+  );
+  const loose = await startApp('app', { prefix: 'v2.' }, { strict: false });
+  assert.is(await ask(loose, 'app'), 1);
+  await loose.stop();
+  assert.is(await ask(await startApp('app', { prefix: 'v2.' }), 'app'), 2);
 });
 
 t.run();

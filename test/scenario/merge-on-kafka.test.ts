@@ -106,7 +106,7 @@ t('a definition skips the unread events of an erased key on Kafka, also after a 
   await restart(config);
   await runtime.pause('total');
   await runtime.publish('a', [of('gone', 1), of('other', 2)]);
-  await runtime.erase(['gone']);
+  await runtime.erase(['gone'], { topics: [] });
   await runtime.publish('a', of('gone', 4));
   await restart(config);
   await runtime.resume('total');

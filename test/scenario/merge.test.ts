@@ -303,18 +303,21 @@ t('without merge, lookup counts the events that miss their rows, and names the r
   assert.equal([warnings(), (await topology.statusOf('w')).withoutRow], [1, 3]);
 });
 
-t('without merge, late events are a finding while they are more than a hundredth of the recent ones', async () => {
-  const topology = await open([WINDOW]);
-  await topology.publish('a', [...times(990, at(100)), ...times(10, at(1))]);
-  assert.is(await findings(topology, 'w'), '');
-  await topology.publish('a', at(2));
-  assert.match(
-    await findings(topology, 'w'),
-    'discards: operator window has discarded 11 of 1001 recent events (late): event',
-  );
-  await topology.advance(600_000);
-  assert.is(await findings(topology, 'w'), '');
-});
+t(
+  'without merge, late events get the finding discards while they are more than a hundredth of the recent ones',
+  async () => {
+    const topology = await open([WINDOW]);
+    await topology.publish('a', [...times(990, at(100)), ...times(10, at(1))]);
+    assert.match(await findings(topology, 'w'), /^dead-letters: its steps have set 10 values aside/);
+    await topology.publish('a', at(2));
+    assert.match(
+      await findings(topology, 'w'),
+      'discards: operator window has discarded 11 of 1001 recent events (late): event',
+    );
+    await topology.advance(600_000);
+    assert.match(await findings(topology, 'w'), /^dead-letters: its steps have set 11 values aside/);
+  },
+);
 
 t('events for a late topic are no finding, but those for a discarded topic are', async () => {
   const windowWith = (name: string, topics: object) => ({

@@ -29,8 +29,11 @@ let tests = 0;
 let prefix = '';
 
 const count = (total: number): number => total + 1;
+/** How many events the definition has handled. The backfill of an added table skips `tap`. */
+let handled = 0;
 const usage = definePipeline('usage', (from) =>
   from('calls')
+    .tap(() => void handled++)
     .keyBy(() => 'all')
     .scan(count, 0)
     .keep(),
@@ -46,6 +49,7 @@ t.before(() => admin.connect());
 t.before.each(() => {
   prefix = `test-${++tests}.`;
   lines.length = 0;
+  handled = 0;
 });
 t.after.each(async () => void (await Promise.all(apps.splice(0).map((app) => app.stop()))));
 t.after(async () => {
@@ -100,8 +104,8 @@ async function startWithoutPosition(): Promise<App> {
   const second = await startApp('second');
   await second.publish('calls', calls(5));
   const { findings = [] } = await second.status();
-  assert.match(JSON.stringify(findings), 'it is held: it has state, but neither the ensemble nor Kafka knows');
-  await assert.rejects(second.catchUp('usage'), /is held/);
+  assert.match(JSON.stringify(findings), 'it is blocked: it has state, but neither the ensemble nor Kafka knows');
+  await assert.rejects(second.catchUp('usage'), /is blocked/);
   assert.is(await second.stateOf('usage', 'all'), 20);
   return second;
 }
@@ -137,6 +141,35 @@ t('a new ensemble continues from the offsets in Kafka, and warns', async () => {
   assert.match(lines.join('\n'), 'an app with another ensemble has read its inputs');
 });
 
+const perUser = definePipeline('usage', (from) => from('calls').scan(count, 0).keep());
+for (const [kind, stream, key] of [
+  ['that merges', usage, 'all'],
+  ['that does not merge', perUser, 'user-0'],
+] as const) {
+  t(`a new ensemble holds a stream ${kind} if the old app has not stopped cleanly`, async () => {
+    const [groupId, topic] = [`${prefix}usage`, `${prefix}calls`];
+    const offsets = async () => (await admin.fetchOffsets({ groupId, topics: [topic] }))[0]?.partitions ?? [];
+    const first = await startApp('first', {}, [stream]);
+    await totalAfter(first, 1);
+    await eventually(async () => (await lagAtKafka()) === 0);
+    const running = await offsets();
+    await totalAfter(first, 1);
+    await first.stop();
+    assert.equal(new Set((await offsets()).map(({ metadata }) => metadata)), new Set(['threadkeeper']));
+    // What a kill would have left: the last event is in the state, and not in the offsets.
+    const member = client.consumer({ groupId, maxWaitTimeInMs: 100 });
+    await member.subscribe({ topic });
+    await member.run({ autoCommit: false, eachMessage: async () => {} });
+    await member.commitOffsets(running.map((one) => ({ ...one, topic })));
+    await member.disconnect();
+    const second = await startApp('second', {}, [stream]);
+    await assert.rejects(second.catchUp('usage'), /is blocked/);
+    await second.reprocess('usage');
+    await second.catchUp('usage');
+    assert.is(await second.stateOf('usage', key), 2);
+  });
+}
+
 t('a definition without state repeats no output on a new ensemble', async () => {
   const both = definePipeline('usage', (from) => from('calls').merge(from('more')).to('copies'));
   const copies = definePipeline('copies', (from) => from('copies').scan(count, 0).keep());
@@ -153,16 +186,16 @@ t('a definition without state repeats no output on a new ensemble', async () => 
   }
 });
 
-t('without any position it is held, also after a restart, until a reprocess', async () => {
+t('without any position it is blocked, also after a restart, until a reprocess', async () => {
   await (await startWithoutPosition()).stop();
   const app = await startApp('second');
-  await assert.rejects(app.catchUp('usage'), /is held/);
+  await assert.rejects(app.catchUp('usage'), /is blocked/);
   await app.reprocess('usage');
   assert.is(await totalAfter(app, 0), 25);
   assert.equal((await app.status()).findings, []);
 });
 
-t('the seek that a held definition advises keeps its state', async () => {
+t('the seek that a blocked stream advises keeps its state', async () => {
   const app = await startWithoutPosition();
   const [, seek = ''] = /"threadkeeper (events seek [^"]+)"/.exec(lines.join('\n')) ?? [];
   await command('second', seek);
@@ -211,7 +244,7 @@ t('it reads nothing again if it begins to merge at the restart of a move', async
   await before.catchUp('usage');
   await command('app', `events move --all --to kafka://${brokers}?prefix=${prefix}`);
   await before.stop();
-  assert.is(await totalAfter(await startApp('app'), 5), 5);
+  assert.equal([await totalAfter(await startApp('app'), 5), handled], [25, 5]);
 });
 
 t('a seek back also repeats what it has read before it began to merge', async () => {
@@ -220,9 +253,9 @@ t('a seek back also repeats what it has read before it began to merge', async ()
   await before.catchUp('usage');
   await before.stop();
   const app = await startApp('app');
-  assert.is(await totalAfter(app, 5), 5);
+  assert.equal([await totalAfter(app, 5), handled], [25, 5]);
   await command('app', 'events seek usage usage.merged --to start --keep-state');
-  await eventually(async () => (await totalAfter(app, 0)) === 30);
+  await eventually(async () => (await totalAfter(app, 0)) === 50);
 });
 
 t('a move gives Kafka its offsets, so it can restart on a new ensemble', async () => {

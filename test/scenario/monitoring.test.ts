@@ -254,7 +254,7 @@ t('every alert has a severity and a next step, and the manual lists what they wa
     assert.ok(annotations.summary.length > 0 && annotations.description.length > 0, alert);
     assert.ok(guide.includes(`| \`${alert}\` |`), `the README says what to do for ${alert}`);
   }
-  const [, table = ''] = /worth an alert[^\n]*\n\n([\s\S]*?)\n\n/.exec(read('docs/reference/monitoring.md')) ?? [];
+  const [, table = ''] = /worth an alert[^\n]*\n\n([\s\S]*?)\n\n/.exec(guide) ?? [];
   const listed = [...table.matchAll(/^\| `(\w+)`/gm)].map(([, name = '']) => name);
   const watched = rules.flatMap(({ expr }) => parseQuery(expr).selectors.map(({ name }) => name));
   assert.equal(listed.sort(), [...new Set(watched)].sort());

@@ -1,9 +1,7 @@
 /** Notices of real apps: in the command line and the metrics, after a deploy and a restart, and in other processes. */
 
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler, partitionOfKey } from '../../core/hooks/index.ts';
-import { NOTICE_KINDS } from '../../core/kit/findings/notice.ts';
 import type { App, Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { type KafkaSite, openKafkaSite } from '../support/kafka-site.ts';
@@ -50,14 +48,6 @@ const counting = defineHandler({
 });
 const counter = (name: string) => ({ name, topic: 'in', handler: { use: counting, threads: 0 } });
 const MISSPELT = { use: 'filter', options: { where: { part: 'data.sise', above: 0 } } };
-
-t('the manual explains each code', () => {
-  const page = readFileSync(
-    new URL('docs/reference/notices.md', import.meta.resolve('threadkeeper/package.json')),
-    'utf8',
-  );
-  for (const code of Object.keys(NOTICE_KINDS)) assert.match(page, `| \`${code}\` |`);
-});
 
 t('status lists notices as text and as JSON, while the verdict and the metrics know nothing of them', async () => {
   const topics = { in: { dedupeMs: 86_400_000, dedupeCount: 500 } };

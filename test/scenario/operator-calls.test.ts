@@ -336,6 +336,25 @@ t('the page counts for a retry only the delayed jobs that are in a backoff', asy
   assert.equal([await select('delayed'), await select()], [['backoff'], ['failed']]);
 });
 
+t('the page counts for a cancel the starts that the worker reads between two of its requests', async () => {
+  const runs = handleOf('mail');
+  await stage(runs, ['backoff', 'later']);
+  await app.pause('mail');
+  await runs.start('ok', { key: 'a', delayMs: HOUR });
+  // A selection covers the starts of earlier milliseconds.
+  const startedMs = Date.now();
+  await eventually(() => Date.now() > startedMs);
+  let page = await post('runs.select', { pipeline: 'mail', to: 'cancel', limit: 1 });
+  const keys = new Set(page.entries);
+  await app.resume('mail');
+  await eventually(async () => (await app.countStates('mail', { by: 'status' })).running === 3);
+  while (page.next !== null) {
+    page = await post('runs.select', { pipeline: 'mail', to: 'cancel', limit: 1, after: page.next });
+    for (const key of page.entries) keys.add(key);
+  }
+  assert.equal([...keys].sort(), ['a', 'backoff', 'later']);
+});
+
 t("the page has a job's schedule", async () => {
   const [{ due, ...shown }] = await post('schedules', {});
   assert.equal(shown, { pipeline: 'report', key: 'eu', schedule: '0 3 29 2 *', timezone: 'Europe/Berlin' });

@@ -290,20 +290,23 @@ t(
   },
 );
 
-t('a table with values that JSON would change stays in memory', async () => {
-  const sets = defineOperator({
-    name: 'sets',
+t('a table with an instance of a class stays in memory', async () => {
+  class Ids {
+    readonly all: string[] = [];
+  }
+  const lists = defineOperator({
+    name: 'lists',
     create: () => ({
       apply({ id, partitionkey = '' }, { state }) {
-        const ids = unchecked<Set<string>>(state.get(partitionkey) ?? new Set()).add(id);
+        const ids = unchecked<Ids>(state.get(partitionkey) ?? new Ids());
+        ids.all.push(id);
         state.put(partitionkey, ids);
-        return [{ event: { type: 'count', partitionkey, data: { count: ids.size } }, topic: null }];
+        return [{ event: { type: 'count', partitionkey, data: { count: ids.all.length } }, topic: null }];
       },
     }),
   });
-  const app = await restart({}, { operators: [{ use: sets }] });
+  const app = await restart({}, { operators: [{ use: lists }] });
   for (const count of [1, 2, 3]) await countTo(app, count);
-  assert.match(logged(), 'JSON cannot hold this Set');
 });
 
 for (const padding of [0, 10_000]) {

@@ -63,13 +63,13 @@ const COUNTERS: Record<string, (state: StateStore) => unknown> = {
     state.put('k', value);
     return value.count;
   },
-  'an object that is in a list and in a set'(state) {
-    const value = stored(state, 'k', () => ({ list: [] as object[], open: new Set<object>() }));
+  'an object that is in two lists'(state) {
+    const value = stored(state, 'k', () => ({ list: [] as object[], open: [] as object[] }));
     const item = {};
     value.list.push(item);
-    value.open.add(item);
+    value.open.push(item);
     state.put('k', value);
-    return value.list.filter((one) => value.open.has(one)).length;
+    return value.list.filter((one) => value.open.includes(one)).length;
   },
 };
 
@@ -81,12 +81,12 @@ for (const [name, count] of Object.entries(COUNTERS)) {
 
 for (const length of [1, 5000]) {
   const tally = (state: StateStore, { partitionkey }: CloudEvent): unknown => {
-    const value = stored(state, 'k', () => ({ keys: new Map<unknown, object>(), list: Array(length).fill(0) }));
-    value.keys.set(partitionkey, {});
+    const value = stored(state, 'k', () => ({ keys: {} as Record<string, object>, list: Array(length).fill(0) }));
+    value.keys[String(partitionkey)] = {};
     value.list[0] += 1;
     state.put('k', value);
     if (partitionkey === 'bad') throw new Error('no price for this one');
-    return `${[...value.keys.keys()]} ${value.list[0]}`;
+    return `${Object.keys(value.keys)} ${value.list[0]}`;
   };
   const sales = ['a', 'bad', 'c'].map((partitionkey) => ({ partitionkey, time: second(1) }));
 
@@ -99,6 +99,39 @@ for (const length of [1, 5000]) {
     await expectData([window, operatorOf(tally)], [...sales, { time: second(70) }], ['a 1', 'a,c 2']);
   });
 }
+
+for (const [kind, part] of Object.entries({ Set: new Set([1]), Map: new Map(), Date: new Date(0) })) {
+  t(
+    `an event that adds a ${kind} to a large value in place fails alone, because a restart would change that`,
+    async () => {
+      const count = operatorOf((state, { partitionkey }) => {
+        const value = stored(state, 'k', () => ({ count: 0, list: Array(5000).fill(0) }));
+        state.put('k', Object.assign(value, { count: value.count + 1 }, partitionkey === 'bad' && { part }));
+        return value.count;
+      });
+      await expectData([count], [{}, { partitionkey: 'bad' }, {}], [1, 2]);
+      const [letter, ...others] = await runtime.deadLetters('p');
+      assert.match(letter?.cause.message ?? '', new RegExp(`entry "k" of operator own.part: .*${kind}.* plain JSON`));
+      assert.equal(others, []);
+    },
+  );
+}
+
+t('an event that stores an instance with a getter fails alone, because a restart would lose the getter', async () => {
+  class Priced {
+    get total(): number {
+      return 1;
+    }
+  }
+  class Cart extends Priced {}
+  const store = operatorOf((state, { partitionkey = '' }) => {
+    state.put(partitionkey, { carts: [partitionkey === 'bad' ? new Cart() : {}] });
+    return partitionkey;
+  });
+  await expectData([store], [{ partitionkey: 'bad' }, {}], ['k']);
+  const [letter] = await runtime.deadLetters('p');
+  assert.match(letter?.cause.message ?? '', /entry "bad" of operator own has an instance of Cart.* plain JSON/);
+});
 
 t('an output keeps its value if the operator has stored the data of its event, and changes that later', async () => {
   const total = operatorOf((state, { data }) => {

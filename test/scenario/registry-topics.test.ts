@@ -165,13 +165,15 @@ t('registryPort with connect is refused, with the way out', async () => {
   await assert.rejects(start({ config }), /registryPort.*external registry/);
 });
 
-t('events tail decodes keys and values, also on a topic without a configured schema', async () => {
+t('events tail and query decode values, also on a topic without a configured schema', async () => {
   const { url, produce, command } = await open({});
   await register(url, 'orders-value', ORDER);
   await produce(FRAME, Buffer.from('000000000900', 'hex'));
   const { stdout } = await command('events', 'tail', 'orders');
   assert.match(stdout, `{"item":"k","id":1}  ${JSON.stringify(TEA)}`);
   assert.match(stdout, 'base64:AAAAAAkA');
+  const items = await command('query', "select coalesce(data->>'item', data->>'base64') item from orders");
+  assert.is(items.stdout, 'item\ntea\nAAAAAAkA\n');
   assert.match((await command('events', 'schemas')).stdout, /orders-value +1 +1 +AVRO/);
 });
 

@@ -72,6 +72,30 @@ t('a window after a join counts all unmatched events, although the join emits th
   assert.equal(countsIn(topology, 'out'), ['join@0=500']);
 });
 
+t('with countLate, lookup and dedupe get imported events in the order of time, whenever the process ends', async () => {
+  const lookup = { use: 'lookup', options: { table: { part: 'type', is: 'price' }, historyMs: MINUTE_MS } };
+  const dedupe = { use: 'dedupe', options: { by: ['partitionkey', 'data.row'], withinMs: 5000 * MINUTE_MS } };
+  const pipelines = [counting([lookup, dedupe])];
+  const price = (minute: number) => ({ ...reading('a', minute, 'price'), data: minute });
+  const calls = Array.from({ length: 450 }, (_, minute) => ({ ...reading('a', minute + 0.5), data: { minute } }));
+  const outcomes = new Set<string>();
+  for (let allowed = 1, hasCrashed = true; hasCrashed; allowed += 1) {
+    await open(pipelines);
+    await topology.publish('readings', [price(300), ...calls.toReversed(), price(0), price(100)]);
+    await topology.catchUp('counts');
+    hasCrashed = await crashAfter(topology, allowed, () => reprocess({ countLate: true }));
+    await open(pipelines, { znodes: topology.znodes, clock: topology.clock, topics: { readings: {}, out: {} } });
+    await topology.advance(10_000);
+    const again = [];
+    for await (const event of topology.read('out')) if (event.reprocessround !== undefined) again.push(event.data);
+    if (again.length > 0) outcomes.add(JSON.stringify(again));
+    if (!hasCrashed) assert.equal(await topology.deadLetters('counts'), []);
+    await topology.close();
+  }
+  const expected = [0, 100, 300].map((row) => ({ minute: row, row }));
+  assert.equal([...outcomes], [JSON.stringify(expected)]);
+});
+
 const TOTALS = {
   name: 'totals',
   topic: 'out',

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { defineHandler, NonRetryableError } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
 import { defineJob } from 'threadkeeper/workflow';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { TableDatabase } from '../support/table-database.ts';
@@ -168,10 +169,22 @@ for (const [how, source] of Object.entries({
     await topology.redrive('subject');
     await topology.redrive('subject');
     isFixed = true;
-    assert.match((await topology.reprocess('subject')).warnings.join(), /keeps its dead letters/);
+    assert.match((await topology.reprocess('subject')).warnings.join(), /closes the dead letters/);
     assert.equal(callKeys, Array(4).fill('pay-1'));
   });
 }
+
+t('behind a merge, it closes the letters of the inputs, and keeps those of events that it skips', async () => {
+  await open({ topic: 'merged', generator: MERGE, handler: COUNT });
+  await topology.publish('readings', [{ type: 'hard', id: 'merged' }]);
+  await topology.publish('merged', [{ type: 'hard', id: 'direct' }]);
+  const lettered = () => topology.deadLetters().map(({ event }) => propertiesOf(event).id);
+  await topology.reprocess('subject', { from: 'end' });
+  assert.equal(lettered(), ['merged', 'direct']);
+  isFixed = true;
+  await topology.reprocess('subject');
+  assert.equal([lettered(), results().length], [['direct'], 1]);
+});
 
 t('a dry run names what goes and who gets results, and changes nothing', async () => {
   await open({ operators: [WINDOW], to: 'means' }, { more: [{ name: 'next', topic: 'means', handler: COUNT }] });

@@ -24,6 +24,7 @@ const other = defineJob({ name: 'other', run() {} });
 
 const WORKERS = ['running', 'paused', 'switched off', 'absent'] as const;
 const REFUSALS = {
+  ended: /nothing was sent, because the run .* is failed/,
   paused: /is paused/,
   'no worker': /none of its workers runs/,
   unknown: /there is no pipeline|no pipeline handles|the stream cannot be read/,
@@ -67,9 +68,14 @@ const TABLE: Record<keyof RunsHandle | `${'cancel' | 'retry' | 'remove'} all`, R
     tools: [WITH_WORKER, 'start --key KEY-new', 'runs.start', { key: 'KEY-new', id: 'i', event: {} }],
   },
   send: {
-    gives: /^null$|"key"/,
+    gives: /^null$/,
     handle: [ALWAYS, ({ mails, key }) => mails.send(key, 'note')],
-    tools: [WITH_WORKER, 'send --key KEY --type note', 'runs.send', { key: 'KEY', type: 'note', event: {} }],
+    tools: [
+      ['ended', 'ended', 'unknown', 'no worker'],
+      'send --key KEY --type note',
+      'runs.send',
+      { key: 'KEY', type: 'note', event: {} },
+    ],
   },
   // In a pause, the events of the rows above are unhandled, and `remove` would have to wait for them.
   remove: {

@@ -353,6 +353,9 @@ t('a topic whose keys are hashed over several partitions stays as it is', async 
     entries.map((partitionkey) => ({ type: 'threadkeeper.state', partitionkey, data: 1 })),
   );
   await launch();
+  // With events and state, but no position, it would be held.
+  await app.pipelines.drain('count');
+  await app.resume('count');
   await countTo(2);
   assert.match(await command('events', 'move', '--all', '--split'), /^1 .*already hashed/);
   await restart();

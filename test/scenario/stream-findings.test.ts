@@ -157,8 +157,8 @@ t('a loss to retention shows during a pause, counts once, and lasts for a day or
   assert.is(await findings(), '');
 });
 
-t('a few late events are no finding, but a slow stream whose events are mostly late is', async () => {
-  await open({ pipelines: [windowWith()] });
+t('a few late events that are dropped are no finding, but a slow stream whose events are mostly late is', async () => {
+  await open({ pipelines: [windowWith({ discarded: null })] });
   await topology.publish('a', [at(0), ...many(9, -60)]);
   assert.is(await findings(), '');
   await topology.advance(10 * MINUTE_MS);

@@ -106,7 +106,7 @@ timeline('pages cover all pipelines once, and a key is not mixed with keys that 
     Array(5).fill(['carts', 'mailer']).flat(),
   );
   const paged: TimelineEntry[] = [];
-  for (let page = await topology.timeline('a', { limit: 3 }); page.length > 0; ) {
+  for (let page = await topology.timeline('a', { limit: 3 }); page.length > 0;) {
     paged.unshift(...page);
     page = await topology.timeline('a', { limit: 3, before: page[0]?.cursor });
   }
@@ -249,11 +249,12 @@ timeline('a search for keys that meets damage in the store waits for its rebuild
   }
 });
 
-timeline('an event that an operator discards says so, with its cause, and keeps its outcome', async () => {
+timeline('an event that an operator drops says so, with its cause, and keeps its outcome', async () => {
+  const window = { ...windowOf(1), options: { ...windowOf(1).options, discarded: null } };
   const topology = await testTopology({
     propagator: 'log',
     timeline: ON,
-    pipelines: [{ name: 'counts', topic: 'in', operators: [windowOf(1)], to: 'out' }],
+    pipelines: [{ name: 'counts', topic: 'in', operators: [window], to: 'out' }],
   });
   await topology.publish('in', [reading('ada', 5), reading('ada', 0), reading('ada', 5)]);
   const entries = await topology.timeline('ada');

@@ -71,7 +71,7 @@ t('an interrupted replay continues after a restart and publishes each event once
   const consumer = await third.consumer('orders-again', { group: 'check' });
   const byKey = new Map<string, number[]>();
   const marks = new Set<unknown>();
-  for (let seen = 0; seen < EVENTS; ) {
+  for (let seen = 0; seen < EVENTS;) {
     const pulled = (await consumer.pull()) ?? [];
     seen += pulled.length;
     for (const { key, event } of pulled) {

@@ -191,7 +191,7 @@ class World {
 
   async #pass(ms: number): Promise<void> {
     const { clock } = this.#rig;
-    for (const endMs = clock.elapsedMs() + ms; clock.elapsedMs() < endMs; ) {
+    for (const endMs = clock.elapsedMs() + ms; clock.elapsedMs() < endMs;) {
       await clock.advance(endMs - clock.elapsedMs(), () => this.#rig.isDead);
       await this.#revive();
     }

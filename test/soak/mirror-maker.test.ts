@@ -42,10 +42,7 @@ t.after(async () => {
 
 /** As the documentation has it; of two lines with the same name, the last one counts. */
 function writeConfig(path: string): void {
-  const page = readFileSync(
-    fileURLToPath(new URL('../../../docs/reference/moving-topics.md', import.meta.url)),
-    'utf8',
-  );
+  const page = readFileSync(fileURLToPath(new URL('../../../docs/apache-kafka.md', import.meta.url)), 'utf8');
   const [, documented = ''] = /```properties\n(clusters = [^`]*)```/.exec(page) ?? [];
   const internalTopics = ['offset-syncs.topic', 'checkpoints.topic', 'heartbeats.topic'];
   const stores = ['config.storage', 'offset.storage', 'status.storage'];

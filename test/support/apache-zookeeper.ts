@@ -7,6 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { machine } from 'node:os';
 import { basename, join } from 'node:path';
 import { classArchive } from './class-archive.ts';
 import { eventually } from './eventually.ts';
@@ -42,6 +43,9 @@ export interface ApacheOptions {
   /** One data directory a server, to start from what is in them; they stay. Default: temporary ones that `stop` removes. */
   readonly dataDirs?: readonly string[];
 }
+
+/** Only Debian's own JDK looks there by itself. Debian's Snappy needs its native part. */
+const DEBIAN_LIBRARIES = `-Djava.library.path=/usr/lib/${machine()}-linux-gnu/jni`;
 
 export interface ApacheServer {
   /** 1, 2, …, in the order of the list. */
@@ -202,7 +206,7 @@ class Server implements ApacheServer {
     this.#configFile = join(place.directory, `server-${place.sid}.cfg`);
     const { heapMiB = 256, systemProperties = {}, jvmFlags = [], classPath = JAR } = place.options;
     const properties = Object.entries(systemProperties).map(([name, value]) => `-D${name}=${value}`);
-    this.#jvmFlags = [`-Xmx${heapMiB}m`, ...jvmFlags, ...properties];
+    this.#jvmFlags = [`-Xmx${heapMiB}m`, DEBIAN_LIBRARIES, ...jvmFlags, ...properties];
     this.#classPath = classPath;
   }
 

@@ -66,7 +66,7 @@ export class Inode {
         continue;
       }
       const fate = prng.below(3);
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const end = Math.min(bytes.length, at + SECTOR - ((position + at) % SECTOR));
         const isKept = fate === 0 || (fate === 1 && prng.chance(0.5));
         if (isKept) this.durable.apply({ position: position + at, bytes: bytes.subarray(at, end) });

@@ -19,7 +19,7 @@ export function damageLog(folder: string, text: string): number {
   if (at < 0) throw new Error(`${text} is not in ${path}`);
   bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
   writeFileSync(path, bytes);
-  for (let begin = 0; ; ) {
+  for (let begin = 0; ;) {
     const end = begin + readBatchHeader(bytes, begin).bytes;
     if (end > at) return begin;
     begin = end;

@@ -92,7 +92,7 @@ class Watcher {
   /** What it was told of what was committed before is here when this is fulfilled. */
   async catchUp(): Promise<void> {
     // A server that lacks the commits still answers what was sent to it, before the client moves on: so twice, on one connection.
-    for (let before = -1; before !== this.reconnects; ) {
+    for (let before = -1; before !== this.reconnects;) {
       await persist(this.#client, () => this.#client.sync('/'));
       before = this.reconnects;
       await persist(this.#client, () => this.#client.sync('/'));

@@ -6,7 +6,10 @@ import { runInNewContext } from 'node:vm';
 
 export function collectGarbage(): void {
   setFlagsFromString('--expose-gc');
-  runInNewContext('gc')();
+  const collect: () => void = runInNewContext('gc');
+  collect();
+  // Another thread frees the dead buffers, and only the next collection waits for it.
+  collect();
 }
 
 /** Bytes of the heap that each call leaves behind, on average. A first round lets the compiler and the caches settle. */

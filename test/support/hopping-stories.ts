@@ -39,8 +39,7 @@ export function hoppingOptions(random: Random) {
 }
 
 export type Step =
-  | { readonly type: 'event'; readonly event: Partial<EventInit> }
-  | { readonly type: 'tick'; readonly afterMs: number };
+  { readonly type: 'event'; readonly event: Partial<EventInit> } | { readonly type: 'tick'; readonly afterMs: number };
 
 /** Events with disorder, ties, late ones and gaps. With many keys, more is due at once than one call closes. */
 export function storyOf(
@@ -71,7 +70,8 @@ export function play(bench: OperatorBench, step: Step): readonly string[] {
   if (step.type === 'tick') bench.nowMs += step.afterMs;
   const outputs = step.type === 'tick' ? bench.tick() : bench.feed(step.event);
   bench.state.commit();
-  return outputs.map(textOf);
+  // Release 0.1.1 has no dead letter for an event that only some of its windows take.
+  return outputs.filter(({ letter }) => letter !== 'partly').map(textOf);
 }
 
 /** Ticks until nothing more is due. */

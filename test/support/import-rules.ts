@@ -83,7 +83,7 @@ const APP_FOLDERS = grouped({
   api: 'requests http page-server sockets',
   start: '* join define-app own-thread',
 });
-const CLI_FOLDERS = ['base', 'shell', 'config', 'events', 'steps'];
+const CLI_FOLDERS = ['base', 'shell', 'config', 'events', 'query', 'steps'];
 
 function grouped(groups: Readonly<Record<string, string>>): string[] {
   return Object.entries(groups).flatMap(([group, names]) => names.split(' ').map((name) => `${group}/${name}`));
@@ -138,6 +138,9 @@ const OF_OPERATORS = [
   'core/events/envelope/parts.ts',
   'core/events/notices/join-sides.ts',
   'core/events/operators/event-clock.ts',
+  'core/events/envelope/envelope.ts',
+  'core/events/envelope/record-json.ts',
+  'core/events/results/set-aside.ts',
   'core/events/operators/moved-entries.ts',
   'core/events/operators/slots.ts',
   'core/events/operators/state-log.ts',
@@ -145,6 +148,7 @@ const OF_OPERATORS = [
   'core/events/operators/time-index.ts',
   'core/events/operators/timed-operator.ts',
   'core/events/plan/differences.ts',
+  'core/hooks/keyed-operators.ts',
   'core/hooks/operator.ts',
   'core/hooks/state-definition.ts',
   'core/kit/assert.ts',
@@ -155,6 +159,8 @@ const OF_OPERATORS = [
 const OF_STREAMS = [
   'core/events/scheduling/poison.ts',
   'core/events/backfill/',
+  'core/events/contracts.ts',
+  'core/events/results/set-aside.ts',
   'core/hooks/backfill-access.ts',
   'core/hooks/merge-access.ts',
   'core/hooks/step-calls.ts',
@@ -162,11 +168,12 @@ const OF_STREAMS = [
   'core/kit/fields.ts',
   'core/kit/option-names.ts',
   'core/events/state/kept-values.ts',
+  'core/events/state/partial-mark.ts',
   'core/events/envelope/carried-record.ts',
   'core/events/envelope/forwarded-record.ts',
+  'core/events/envelope/record-json.ts',
   'core/events/envelope/json-change.ts',
   'core/events/notices/absence.ts',
-  'core/events/notices/kept-partial.ts',
   'core/events/notices/remarks.ts',
   'core/kit/findings/finding.ts',
   'core/events/plan/step-flow.ts',
@@ -242,7 +249,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     'plugins/workflow/check/snapshot.ts',
   ),
   // It asks for the keys of a definition's entries before any step exists.
-  appFile('services/upgrade/former-topics.ts', 'plugins/streams/entries.ts'),
+  appFile('services/catalog/join-obstacles.ts', 'plugins/streams/entries.ts'),
   appFile('services/catalog/app-pipelines.ts', 'plugins/workflow/life/expiry.ts'),
   // It starts the app's own thread, which runs another one of it.
   appFile('start/define-app/shared-app.ts', 'runtime/app/start/own-thread/'),

@@ -21,7 +21,8 @@ export const SCHEMA: StandardSchema = {
 };
 
 export const KINDS = {
-  handler: (settings: object, work: Work) =>
+  // Only runs have an `input`.
+  handler: ({ input: _, ...settings }: Readonly<Record<string, unknown>>, work: Work) =>
     defineHandler({
       name: 'handler',
       ...settings,

@@ -33,7 +33,7 @@ function contentsOf(path: string): readonly Buffer[] {
 /** Stops at reserved space, and at a batch that is being written. */
 function unpacked(batches: Buffer): readonly Buffer[] {
   const found: Buffer[] = [];
-  for (let at = 0; at + BATCH_HEADER_SIZE <= batches.length && batches[at + 16] === 2; ) {
+  for (let at = 0; at + BATCH_HEADER_SIZE <= batches.length && batches[at + 16] === 2;) {
     const { codec, bytes } = readBatchHeader(batches, at);
     if (at + bytes > batches.length) break;
     found.push(decompress(codec, batches.subarray(at + BATCH_HEADER_SIZE, at + bytes), UNPACKED_BYTES_MAX));

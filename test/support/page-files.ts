@@ -11,20 +11,19 @@ const ROOT = resolve(import.meta.dirname, '../../..');
 /** Text between the name and the colon may follow: "Save this as `test.mjs`, and run `node --test`:". */
 const FILE = /`([\w./-]+\.(?:mjs|ts|json|properties|conf))`[^`\n]*(?:`[^`\n]*`[^`\n]*)*:\n\n```\w*\n([\s\S]*?)^```$/gm;
 
+/** Programs that are written like those of a page, but are not in the manual. */
+export const MORE_PROGRAMS = 'test/programs/more-programs.md';
+
 export interface Page {
   readonly text: string;
   /** Name to content. */
   readonly files: ReadonlyMap<string, string>;
 }
 
-/** The paths of the README, llms.txt, the guides and their reference pages. */
+/** The paths of the README and the written pages of the manual. */
 export function manualPages(): readonly string[] {
-  const inFolder = (folder: string) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`);
-  return [
-    'README.md',
-    'llms.txt',
-    ...['docs', 'docs/reference'].flatMap(inFolder).filter((path) => path.endsWith('.md')),
-  ];
+  const names = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md'));
+  return ['README.md', ...names.map((name) => `docs/${name}`)];
 }
 
 /** @param until  a heading at which to stop, for a page that replaces a file later */
@@ -46,4 +45,12 @@ export function makePageProject({ files }: Page): TemporaryDirectory {
     writeFileSync(join(project.path, name), content);
   }
   return project;
+}
+
+/** The code blocks below a page's `##` heading, in their order. */
+export function blocksUnder(path: string, heading: string): string[] {
+  const sections = readPage(path).text.split(/^## /m);
+  const section = sections.find((text) => text.startsWith(`${heading}\n`));
+  if (section === undefined) throw new Error(`${path} has no heading "${heading}"`);
+  return Array.from(section.matchAll(/^```\w*\n(.*?)^```$/gms), ([, code = '']) => code);
 }

@@ -68,7 +68,7 @@ export function* batchesOf(
   views: readonly Buffer[],
 ): Generator<{ readonly header: BatchHeader; readonly bytes: Buffer }> {
   for (const view of views) {
-    for (let at = 0; at < view.length; ) {
+    for (let at = 0; at < view.length;) {
       const header = readBatchHeader(view, at);
       yield { header, bytes: view.subarray(at, at + header.bytes) };
       at += header.bytes;
@@ -86,7 +86,7 @@ export interface Reading {
 export function contentOf(log: PartitionLog, reading: Reading = {}): string[] {
   const { from = log.startOffset, bytesMax = 1 << 20, isolation = 'uncommitted' } = reading;
   const seen: string[] = [];
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const result = log.read(next, { bytesMax, isolation });
     if (result.next === next) return seen;
     if (result.problem !== null) seen.push(`lost ${next}-${result.next - 1}`);

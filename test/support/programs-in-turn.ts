@@ -11,7 +11,8 @@ function runNext(): void {
   const program = programs.shift();
   if (program === undefined) process.exit();
   process.argv = [node, program];
-  void import(pathToFileURL(program).href);
+  // An import may need no turn of the event loop, and then no further `beforeExit` would come.
+  setImmediate(() => void import(pathToFileURL(program).href));
 }
 
 // Emitted when nothing keeps the process alive any longer.

@@ -22,7 +22,7 @@ export function parsePrometheusText(text: string): Map<string, ScrapedFamily> {
   if (!text.endsWith('\n')) throw new Error('the last line has no end');
   const families = new Map<string, ScrapedFamily>();
   const lines = text.slice(0, -1).split('\n');
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     const [, name = '', help = ''] = match(HELP, lines[at]);
     const [, typed, type = ''] = match(TYPE, lines[at + 1]);
     if (typed !== name) throw new Error(`${name} is followed by the type of ${typed}`);

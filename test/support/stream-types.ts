@@ -39,7 +39,7 @@ has<string>()(calls.flatMap((call) => call.user.split(' ')), true);
 has<Call>()(calls.keyBy((call) => call.units).dedupe({ by: (call) => call.at }), true);
 has<number>()(calls.scan((sum, call) => sum + call.units, 0, { ttlMs: 1 }), true);
 has<Call | number | null | string>()(calls.merge(prices, calls.map(String)), true);
-type Bounds = { key: string; start: string; end: string; final: boolean; revision?: number };
+type Bounds = { key: string; start: string; end: string; final: boolean; revision?: number; partial?: true };
 has<Bounds>()(hours.aggregate({ count: { by: 'count' } }).map(({ count, ...bounds }) => bounds), true);
 has<{ count: number; sum: number; tips: number; mean: number; tip: number | null; top: string; last: Call['kind']; all: string[]; users: number; p: number }>()(
   calls.window({ months: { timezone: (call) => call.user } }, { early: true }).aggregate({
@@ -53,25 +53,25 @@ has<{ count: number; sum: number; tips: number; mean: number; tip: number | null
     all: { by: 'collect', of: (call) => call.user, max: 3 },
     users: { by: 'distinct', of: (call) => call.user },
     p: { by: 'percentile', of: (call) => call.units, p: 95 },
-  }).map(({ key, start, end, final, revision, ...own }) => own), true);
+  }).map(({ key, start, end, final, revision, partial, ...own }) => own), true);
 has<string[]>()(hours.reduce((users, call) => [...users, call.user], [] as string[]).map(({ value }) => value), true);
 has<Call>()(calls.tap((call) => console.log(call.user)).tap(() => {}), true);
 has<{ value: string; total: number }[]>()(hours.aggregate({ top: { by: 'top', of: (call) => call.user, weight: (call) => call.tip, max: 3 } }).map(({ top }) => top), true);
 const recent = calls.window({ sliding: { sizeMs: 1 } }, { name: 'recent' });
-has<{ key: string; start: string; end: string; count: number; mean: number | null; who: string | null; tips: { value: number; total: number }[] }>()(
+has<{ key: string; start: string; end: string; partial?: true; count: number; mean: number | null; who: string | null; tips: { value: number; total: number }[] }>()(
   recent.aggregate({
     count: { by: 'count', where: (call) => call.units > 1 },
     mean: { by: 'mean', of: (call) => call.units },
     who: { by: 'max', of: (call) => call.units, take: (call) => call.user },
     tips: { by: 'top', of: (call) => call.tip },
   }), true);
-has<{ key: string; start: number | null; sum: number; kinds: number }>()(
+has<{ key: string; partial?: true; start: number | null; sum: number; kinds: number }>()(
   prices.groupBy((price) => (price > 0 ? price : null)).aggregate({
     start: { by: 'min', of: (price) => price },
     sum: { by: 'sum', of: (price) => price },
     kinds: { by: 'distinct', of: (_, { key }) => key },
   }), true);
-has<{ key: string; first: string | null; last: number | null }>()(
+has<{ key: string; partial?: true; first: string | null; last: number | null }>()(
   byUser.aggregate({ first: { by: 'first', of: (call) => call.at }, last: { by: 'last', of: (call) => call.tip } }), true);
 has<boolean>()(calls.window({ session: { gapMs: 1 } }, { time: 'start', early: true }).aggregate({}).map(({ final }) => final), true);
 has<{ left: Call; right: number | null }>()(calls.lookup(prices, { by: (call) => call.tip }), true);
@@ -102,6 +102,9 @@ same<[typeof count, typeof user, typeof own], [number | undefined, string | unde
 app.states$(site.kept('counts')).subscribe(({ state }) => same<typeof state, number | undefined>(true));
 app.stateOf$(site.kept('users'), 'a').subscribe((state) => same<typeof state, string | undefined>(true));
 await app.setState(site.kept('counts'), 'a', { state: 1 });
+for await (const { state } of app.states(site.kept('hours'), { orderBy: 'n', reverse: true })) state?.n.toFixed();
+app.states('site/hours', { orderBy: 'any.field' });
+app.states(site.kept('counts'), { orderBy: true });
 const [byName, claimed] = [await app.historyOf('site/hours', 'a'), await app.historyOf<number>('site/hours', 'a')];
 same<[typeof byName, typeof claimed], [unknown[], number[]]>(true);
 const unnamed = await app.historyOf(definePipeline('a', () => counted.map(({ n }) => n).keep({ historyMs: 1 })), 'a');
@@ -116,6 +119,7 @@ defineConfig({ pipelines: [site, usage, './other.ts', { name: 'usage', handling:
 `;
 
 const MISTAKES = [
+  "app.states(site.kept('hours'), { orderBy: 'm' });",
   'from(callTopic, { time: (call) => call.when });',
   'from(callTopic, { time: (call) => call.units > 0 });',
   'from(callTopic, { outOfOrder: 1 });',

@@ -60,7 +60,7 @@ export function znodesOf({ tree }: DirectoryContent, isLeftOut: (path: string) =
     const aclText = acls.get(acl) ?? JSON.stringify(acl);
     acls.set(acl, aclText);
     lines.set(path, lineOf(tree, row, aclText));
-    for (let child = store.records.int(row, Int.firstChild); child !== NO_ROW; ) {
+    for (let child = store.records.int(row, Int.firstChild); child !== NO_ROW;) {
       visit(child, `${path}/${store.name(child)}`);
       child = store.records.int(child, Int.nextSibling);
     }

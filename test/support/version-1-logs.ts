@@ -49,7 +49,7 @@ export function restore(files: FileSystem, partition: OldPartition): void {
 /** All records of a log, as the old one showed them. */
 export function recordsOf(log: PartitionLog): SeenRecord[] {
   const seen: SeenRecord[] = [];
-  for (let next = log.startOffset; next < log.stableOffset; ) {
+  for (let next = log.startOffset; next < log.stableOffset;) {
     const result = log.read(next, { bytesMax: 1 << 20, isolation: 'committed' });
     if (result.problem !== null) throw new Error(result.problem);
     for (const { header, bytes } of batchesOf(result.batches)) {

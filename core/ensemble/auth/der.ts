@@ -35,7 +35,7 @@ const LENGTH_BYTES_MAX = 4;
 /** Splits `bytes` into values. @throws DerError if the last one is incomplete */
 export function readDerValues(bytes: Uint8Array): DerValue[] {
   const values: DerValue[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const value = readDerValue(bytes, at);
     values.push(value);
     at += value.encoded.length;

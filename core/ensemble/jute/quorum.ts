@@ -102,8 +102,7 @@ export interface Identity {
  * number for each attempt, so leftovers of an older connection are recognised and dropped.
  */
 export type PeerMessage =
-  | Notification
-  | { readonly type: 'packet'; readonly stream: number; readonly packet: QuorumPacket };
+  Notification | { readonly type: 'packet'; readonly stream: number; readonly packet: QuorumPacket };
 
 const MessageKind = { notification: 0, packet: 1 } as const;
 

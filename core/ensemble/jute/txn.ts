@@ -91,14 +91,7 @@ export interface CloseSessionTxn {
   readonly pathsToDelete: readonly string[] | null;
 }
 export type SingleTxn =
-  | CreateTxn
-  | CreateContainerTxn
-  | CreateTtlTxn
-  | DeleteTxn
-  | SetDataTxn
-  | SetAclTxn
-  | CheckTxn
-  | ErrorTxn;
+  CreateTxn | CreateContainerTxn | CreateTtlTxn | DeleteTxn | SetDataTxn | SetAclTxn | CheckTxn | ErrorTxn;
 export interface MultiTxn {
   readonly type: typeof OpCode.multi;
   /** If any of them is an ErrorTxn, none is applied. */

@@ -284,7 +284,7 @@ export class DataTree {
   childNames(row: Row): string[] {
     const { store } = this.state;
     const names: string[] = [];
-    for (let child = store.records.int(row, Int.firstChild); child !== NO_ROW; ) {
+    for (let child = store.records.int(row, Int.firstChild); child !== NO_ROW;) {
       names.push(store.name(child));
       child = store.records.int(child, Int.nextSibling);
     }
@@ -295,7 +295,7 @@ export class DataTree {
   writeChildNames(writer: JuteWriter, row: Row): void {
     const { store } = this.state;
     writer.writeInt(store.records.int(row, Int.childCount));
-    for (let child = store.records.int(row, Int.firstChild); child !== NO_ROW; ) {
+    for (let child = store.records.int(row, Int.firstChild); child !== NO_ROW;) {
       store.writeName(writer, child);
       child = store.records.int(child, Int.nextSibling);
     }

@@ -126,7 +126,7 @@ export class QuotaKeeper {
   /** Visits a znode and its descendants, parents first. */
   #visit(top: Row, visitor: (row: Row) => void): void {
     const { records } = this.#state.store;
-    for (let row = top; ; ) {
+    for (let row = top; ;) {
       visitor(row);
       const child = records.int(row, Int.firstChild);
       if (child !== NO_ROW) {

@@ -20,13 +20,7 @@ import type { PeerOptions } from './options.ts';
 
 type LearnerRole = 'following' | 'observing';
 export type LearnerPhase =
-  | 'connecting'
-  | 'accepted'
-  | 'snapshot'
-  | 'synchronising'
-  | 'flushing'
-  | 'acknowledged'
-  | 'active';
+  'connecting' | 'accepted' | 'snapshot' | 'synchronising' | 'flushing' | 'acknowledged' | 'active';
 
 export class Learner {
   readonly leader: PeerId;

@@ -4,8 +4,12 @@
 export interface StepPast {
   /** How long before its time a result may have values. Infinity for a session. */
   readonly reachMs: number;
-  /** Of a window: the watermark at which it has forgotten all windows that begin before this time. */
-  closedAt?(fromMs: number): number;
+  /** Of a window: how long before its start a value would still have joined it. */
+  readonly gapMs?: number;
+  /** Of a window: how long it stays open for late values. */
+  readonly lateMs?: number;
+  /** Of a window: the end of the last one that has this time. */
+  lastEndMs?(timeMs: number): number;
 }
 
 export interface StepFacts {
@@ -55,11 +59,13 @@ export interface Branch {
   readonly stored: readonly StepFacts[];
   /** Those, and the steps on the way to them. */
   readonly running: readonly StepFacts[];
+  /** For a backfill that nobody has asked for. */
+  readonly skipsTaps?: boolean;
 }
 
 /** A step's state serves all that follows it, so no table can get a new one alone. */
 export function branchOf(graph: StepGraph, tables: readonly StepFacts[]): Branch {
-  for (let stored = tables; ; ) {
+  for (let stored = tables; ;) {
     const running = graph.upTo(stored);
     const reached = graph.from(running.filter(isStored)).filter(isStored);
     if (reached.length === stored.length) return { graph, stored: reached, running };

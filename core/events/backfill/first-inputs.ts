@@ -1,6 +1,6 @@
 /**
- * Which topics a definition's state is from (E772). A topic that was created again, or copied by another tool, begins at offset 0
- * like a whole one. Only its id shows that the state has other events too.
+ * What a definition's own commits cannot record about its inputs (E772): which topics are moved copies of them, and which have been
+ * compacted. For state that is older than its record, this note is also the only sign that an input was replaced.
  */
 
 import { propertiesOf } from '../../kit/properties.ts';
@@ -10,22 +10,27 @@ export interface FirstInputs {
   readonly round: string;
   /** The id with which each input was first read, and those of its moved copies. */
   readonly ids: readonly (readonly [topic: string, id: string])[];
+  /** The inputs that have been compacted. A later change of their settings brings no event back. */
+  readonly compacted: readonly string[];
 }
+
+export const NOTHING_NOTED: FirstInputs = { round: '', ids: [], compacted: [] };
 
 export function firstInputsPath(storedName: string): string {
   return `/threadkeeper/pipelines/${storedName}/first-inputs`;
 }
 
 export function firstInputsIn(json: unknown): FirstInputs {
-  const { round, ids } = propertiesOf(json);
-  return typeof round === 'string' && Array.isArray(ids) ? { round, ids } : { round: '', ids: [] };
+  const { round, ids, compacted } = propertiesOf(json);
+  if (typeof round !== 'string' || !Array.isArray(ids)) return NOTHING_NOTED;
+  return { round, ids, compacted: Array.isArray(compacted) ? compacted : [] };
 }
 
 /** Adds the inputs that the note lacks. A process that is still in an earlier round changes nothing. */
 export function withInputs(noted: FirstInputs, now: FirstInputs): FirstInputs {
   if (noted.round !== now.round) return noted.round > now.round ? noted : now;
   const added = now.ids.filter(([topic]) => !noted.ids.some(([known]) => known === topic));
-  return { ...noted, ids: [...noted.ids, ...added] };
+  return { ...noted, ids: [...noted.ids, ...added], compacted: [...new Set([...noted.compacted, ...now.compacted])] };
 }
 
 export function withCopy(noted: FirstInputs, sourceId: string, copyId: string): FirstInputs {
@@ -34,7 +39,6 @@ export function withCopy(noted: FirstInputs, sourceId: string, copyId: string): 
   return { ...noted, ids: [...noted.ids, ...copies] };
 }
 
-export function isReplaced(noted: FirstInputs, now: Readonly<Record<'round' | 'topic' | 'id', string>>): boolean {
-  const known = noted.round === now.round ? noted.ids.filter(([topic]) => topic === now.topic) : [];
-  return known.length > 0 && !known.some(([, id]) => id === now.id);
+export function idsOf({ ids }: FirstInputs, topic: string): readonly string[] {
+  return ids.flatMap(([known, id]) => (known === topic ? id : []));
 }

@@ -8,9 +8,12 @@
 import { isoTime } from '../../kit/iso-time.ts';
 import { StoredEntries } from '../entries/stored-entries.ts';
 import type { StateTable } from '../operators/state-table.ts';
-import { effectOf, type KeptChange, type KeptChanges } from '../results/kept-changes.ts';
-import { keyRangesOf, valueTextIn } from '../state/kept-values.ts';
+import { effectOf, type KeptChange, type KeptChanges, markedIn } from '../results/kept-changes.ts';
+import { deletionNameOf, keyRangesOf, placeOfKey, rankIn, valueTextIn } from '../state/kept-values.ts';
 import type { KeyStore } from '../state/key-store.ts';
+import { asPartialWindow, isPartialRecord, windowIn } from '../state/partial-mark.ts';
+import { overlaps, type TimeSpan } from './losses.ts';
+import type { Cutoff, TableProof } from './proof.ts';
 
 const PAGE = 256;
 
@@ -28,6 +31,8 @@ export interface Difference {
 export type ReadStore = <Result>(use: (records: KeyStore) => Result) => Result;
 
 export class NewValues {
+  /** Set it to give each value and each window the mark. */
+  arePartial = false;
   readonly #table: StateTable;
 
   constructor(table: StateTable) {
@@ -51,19 +56,25 @@ export class NewValues {
     if (text !== undefined) this.#table.put(`k${key}`, [text, deletedMs]);
   }
 
-  /**
-   * What turns the stored values of these tables into the new ones. It yields null for each value that stays, so that you can take turns.
-   * @param fromMs  keys without a new value stay, and so do the windows that begin before this time
-   */
-  *differences(read: ReadStore, tables: readonly string[], fromMs: number | null): Generator<Difference | null> {
+  /** What turns the stored values of these tables into the new ones. It yields null for each value that stays, so that you can take turns. */
+  *differences(read: ReadStore, tables: readonly string[], cutoff: Cutoff | null): Generator<Difference | null> {
     for (const names of pagesOf('', (from) => this.#table.names(from, PAGE)))
-      for (const name of names) yield name.startsWith('k') ? this.#ofKey(read, name) : this.#ofWindow(read, name);
-    for (const { from: first, before } of tables.flatMap(keyRangesOf))
+      for (const name of names)
+        yield name.startsWith('k') ? this.#ofKey(read, name, cutoff) : this.#ofWindow(read, name, cutoff);
+    for (const table of tables) {
+      const proof = cutoff?.tables.get(table);
+      if (proof?.deletes !== false) yield* this.#deletions(read, table, proof, cutoff?.keepsBeforeMs ?? -Infinity);
+    }
+  }
+
+  /** Deletes what the new code has not produced. Without all events, a key may have had a value from those that are gone. */
+  *#deletions(read: ReadStore, table: string, proof: TableProof | undefined, fromMs: number) {
+    for (const { from: first, before } of keyRangesOf(table))
       for (const keys of pagesOf(first, (from) => read((records) => records.keyNames({ from, before, limit: PAGE })))) {
         const isKept = this.#testerFrom(`k${keys[0]}`, keys.length);
         for (const key of keys) {
-          yield fromMs === null && !isKept(`k${key}`) ? this.#deletionOf(read, key) : null;
-          yield* this.#leftWindows(read, key, fromMs);
+          yield proof === undefined && !isKept(`k${key}`) ? this.#deletionOf(read, key) : null;
+          yield* this.#leftWindows(read, key, proof?.lost ?? [], fromMs);
         }
       }
   }
@@ -74,39 +85,74 @@ export class NewValues {
     return (name) => near.has(name) || this.#table.peek(name) !== undefined;
   }
 
-  #ofKey(read: ReadStore, name: string): Difference | null {
-    const [key, [text]] = [name.slice(1), this.#table.peek(name) as KeyEntry];
+  #ofKey(read: ReadStore, name: string, cutoff: Cutoff | null): Difference | null {
+    const [key, [own, deletedMs]] = [name.slice(1), this.#table.peek(name) as KeyEntry];
+    const text = this.arePartial && own !== null ? (markedIn(own).text ?? own) : own;
     const stored = read((records) => records.key(key))?.text ?? null;
-    if (stored === text) return null;
-    const isOfValue = stored === null || text === null || valueTextIn(stored) !== valueTextIn(text);
-    return { key, change: { type: 'replace', text }, isOfValue };
+    if (stored === text && (text !== null || deletedMs === null)) return null;
+    const note = stored === null ? read((records) => records.note(deletionNameOf(key))) : null;
+    const storedMs = stored === null ? note && Number(note.text) : rankIn(stored);
+    if (stored === text && storedMs === deletedMs) return null;
+    const proof = cutoff?.tables.get(placeOfKey(key).table);
+    if (proof !== undefined && !mayReplace([stored, storedMs], [text, deletedMs], proof)) return null;
+    const isOfValue = stored === null || text === null ? stored !== text : valueTextIn(stored) !== valueTextIn(text);
+    return { key, change: { type: 'replace', text, deletedMs: text === null ? deletedMs : null }, isOfValue };
   }
 
-  #ofWindow(read: ReadStore, entry: string): Difference | null {
+  #ofWindow(read: ReadStore, entry: string, cutoff: Cutoff | null): Difference | null {
     const end = entry.lastIndexOf('"') + 1;
-    const [key, name, text] = [JSON.parse(entry.slice(1, end)), entry.slice(end), this.#table.peek(entry) as string];
+    const [key, name, own] = [JSON.parse(entry.slice(1, end)), entry.slice(end), this.#table.peek(entry)];
+    // It has expired since its page was listed.
+    if (typeof own !== 'string') return null;
+    const text = this.arePartial ? asPartialWindow(own) : own;
     const stored = read((records) => new StoredEntries(records, key).text(name));
-    return stored === text ? null : { key, change: { type: 'window', name, text }, isOfValue: true };
+    if (stored === text) return null;
+    const isGuarded = cutoff?.tables.get(placeOfKey(key).table)?.isAdded === false;
+    if (isGuarded && stored !== null && isPartialWindow(text) && !isPartialWindow(stored)) return null;
+    return { key, change: { type: 'window', name, text }, isOfValue: true };
   }
 
   #deletionOf(read: ReadStore, key: string): Difference | null {
     const isStored = read((records) => records.key(key)) !== null;
-    return isStored ? { key, change: { type: 'replace', text: null }, isOfValue: true } : null;
+    return isStored ? { key, change: { type: 'replace', text: null, deletedMs: null }, isOfValue: true } : null;
   }
 
   /** Deletes the windows that the key has stored, and the new code has not produced. */
-  *#leftWindows(read: ReadStore, key: string, fromMs: number | null): Generator<Difference | null> {
+  *#leftWindows(read: ReadStore, key: string, lost: readonly TimeSpan[], fromMs: number): Generator<Difference | null> {
     const windowsFrom = (from: string) =>
       read((records) => new StoredEntries(records, key).names({ from, limit: PAGE }));
-    // A window's name begins with its start.
-    for (const names of pagesOf(fromMs === null ? '' : isoTime(fromMs), windowsFrom)) {
+    // A window's name begins with its start. It may be from a deploy with longer windows, so all of it counts.
+    for (const names of pagesOf(fromMs === -Infinity ? '' : isoTime(fromMs), windowsFrom)) {
       const isKept = this.#testerFrom(windowNameOf(key, names[0] as string), names.length);
       for (const name of names) {
-        const change = { type: 'window', name, text: null } as const;
-        yield isKept(windowNameOf(key, name)) ? null : { key, change, isOfValue: true };
+        const stays = isKept(windowNameOf(key, name)) || mayHaveLost(name, lost);
+        yield stays ? null : { key, change: { type: 'window', name, text: null }, isOfValue: true };
       }
     }
   }
+}
+
+/**
+ * For a table that lacks events. An older value wins only if no event between the two is gone.
+ * @param stored  with the rank of its value, or else of its deletion
+ */
+function mayReplace([stored, storedMs]: KeyEntry, [text, deletedMs]: KeyEntry, proof: TableProof): boolean {
+  const { lost, deletes, isAdded } = proof;
+  if (text === null && !deletes) return false;
+  if (!isAdded && stored !== null && isPartialRecord(text) && !isPartialRecord(stored)) return false;
+  // An expiry has no rank. The definition's table still has its own times, and expires its own values.
+  const rankMs = text === null ? deletedMs : rankIn(text);
+  if (rankMs === null) return false;
+  return storedMs === null || rankMs >= storedMs || !overlaps(lost, rankMs, storedMs);
+}
+
+function mayHaveLost(window: string, lost: readonly TimeSpan[]): boolean {
+  const [startMs = 0, endMs = 0] = window.split('/').map((time) => Date.parse(time));
+  return overlaps(lost, startMs, endMs - 1);
+}
+
+function isPartialWindow(text: string): boolean {
+  return windowIn(JSON.parse(text)).partial === true;
 }
 
 function windowNameOf(key: string, window: string): string {
@@ -115,7 +161,7 @@ function windowNameOf(key: string, window: string): string {
 
 /** None of them is empty. */
 function* pagesOf(first: string, pageFrom: (from: string) => readonly string[]): Generator<readonly string[]> {
-  for (let from = first; ; ) {
+  for (let from = first; ;) {
     const names = pageFrom(from);
     if (names.length > 0) yield names;
     if (names.length < PAGE) return;

@@ -1,83 +1,19 @@
 /**
- * A backfill never replaces a value that it cannot compute again (E751). These rules find such values, and name the way out.
- *
- * With `from`, the removed events must not matter to any result from that time on:
- *
- *     the oldest record was stored ──aheadMs──▶ no removed event is later ──reach of the steps──▶ the earliest `from`
+ * A backfill replaces a step's state as a whole, so it has to prove all of that state (E751). These rules find the branches that it
+ * cannot replace, and name a way out that works. They also say which values stay.
  */
 
 import { isoTime } from '../../kit/iso-time.ts';
-import { type Branch, inputsIn, isSession, isTotal, type StepFacts } from './branch.ts';
-
-export interface InputFacts {
-  readonly topic: string;
-  /** Null if its broker does not say. */
-  readonly isCompacted: boolean | null;
-  /** The events that retention has removed were stored before this time. Null if it has removed none. */
-  readonly removedBeforeMs: number | null;
-  /** Whether that time is an estimate that moves with the clock. */
-  readonly followsClock: boolean;
-  /** Whether a key's stored events may be in several partitions, which the steps read apart. */
-  readonly hasGrown: boolean;
-}
-
-export interface BackfillFacts {
-  readonly pipeline: string;
-  readonly branch: Branch;
-  readonly inputs: readonly InputFacts[];
-  readonly aheadMs: number;
-  readonly fromMs: number | null;
-  /** The lowest watermark among the partitions that have had an event. Infinity if none has. */
-  readonly watermarkMs: number;
-  /** By name: when a deploy has added a step. */
-  readonly addedMs: ReadonlyMap<string, number>;
-}
+import { inputsIn, isSession, isTotal, type StepFacts } from './branch.ts';
+import { endOf, type Loss, unionOf } from './losses.ts';
+import { type BackfillFacts, type Cutoff, unrecordedLossesOf } from './proof.ts';
 
 const NEED_ALL_VALUES = ['window', 'sliding', 'scan', 'process', 'join', 'lookup'];
-/** They may ignore a key's later event or give it another key, so what they have passed on earlier stays in a table. */
-const LEAVE_EARLIER_VALUES = ['filter', 'flatMap', 'dedupe', 'keyBy'];
-
-/** How long you have to follow the advice of a refusal, if the earliest `from` moves with the clock. */
-const ADVICE_LASTS_MS = 3_600_000;
-
-interface FirstRecord {
-  /** Whether retention has removed earlier ones. */
-  readonly isCut: boolean;
-  /** Null if its partition is empty. */
-  readonly storedMs: number | null;
-}
-
-/**
- * Only retention by time empties a partition. That retention may have been shorter than today's, so the topic's oldest record
- * counts too (E764).
- * @param firsts  one for each partition
- * @param cutMs  what was stored before this time is missing too, as after a move
- */
-export function removalOf(
-  firsts: readonly FirstRecord[],
-  { nowMs, retentionMs, cutMs }: Readonly<Record<'nowMs' | 'retentionMs' | 'cutMs', number>>,
-): Pick<InputFacts, 'removedBeforeMs' | 'followsClock'> {
-  const cut = firsts.filter(({ isCut }) => isCut);
-  const oldestMs = Math.min(nowMs, ...firsts.flatMap(({ storedMs }) => storedMs ?? []));
-  const emptiedMs = Math.max(nowMs - retentionMs, oldestMs);
-  const removedMs = Math.max(cutMs, ...cut.map(({ storedMs }) => storedMs ?? emptiedMs));
-  return {
-    removedBeforeMs: removedMs === -Infinity ? null : removedMs,
-    followsClock: cut.some(({ storedMs }) => storedMs === null),
-  };
-}
 
 /** Null if the backfill may run. */
-export function refusalOf(facts: BackfillFacts): string | null {
-  const ofRemoval = ofRemovedEvents(facts) && ofRemovedEvents({ ...facts, inputs: facts.inputs.map(asLater) });
-  return ofOutputs(facts) ?? ofCompaction(facts) ?? ofGrowth(facts) ?? ofRemoval;
-}
-
-function asLater(input: InputFacts): InputFacts {
-  const { removedBeforeMs, followsClock } = input;
-  return removedBeforeMs !== null && followsClock
-    ? { ...input, removedBeforeMs: removedBeforeMs + ADVICE_LASTS_MS }
-    : input;
+export function refusalOf(facts: BackfillFacts, cutoff: Cutoff | null): string | null {
+  const ofProof = cutoff && (ofTotals(facts, cutoff) ?? ofOpenSteps(facts, cutoff));
+  return ofOutputs(facts) ?? ofCompaction(facts) ?? ofGrowth(facts) ?? ofProof;
 }
 
 function ofOutputs({ branch: { graph, stored }, pipeline }: BackfillFacts): string | null {
@@ -98,21 +34,9 @@ function ofCompaction({ branch: { graph, stored }, inputs, pipeline }: BackfillF
     if (step === undefined) continue;
     if (isCompacted === null)
       return `the broker does not say whether topic ${topic} is compacted, and step ${step.name} needs all its events. Give your user the permission DescribeConfigs`;
-    return `topic ${topic} is compacted, so it lacks the earlier values that step ${step.name} needs. To compute everything from what is left, run: threadkeeper events reprocess ${pipeline}`;
+    return `topic ${topic} is or was compacted, so it lacks the earlier values that step ${step.name} needs. A reprocess computes everything from what is left, and loses the rest: threadkeeper events reprocess ${pipeline}`;
   }
   return null;
-}
-
-/** No refusal, because the same step may be the correction, which has to delete values. */
-export function warningsOfCompaction({ graph, running }: Branch, inputs: readonly InputFacts[]): readonly string[] {
-  return inputs.flatMap(({ topic, isCompacted }) => {
-    const step = running.find(
-      (one) => LEAVE_EARLIER_VALUES.includes(one.kind) && inputsIn(graph.upTo([one])).includes(topic),
-    );
-    if (isCompacted === false || step === undefined) return [];
-    const cause = `topic ${topic} ${isCompacted ? 'is' : 'may be'} compacted`;
-    return `${cause}, so the tables may lose values that step ${step.name} has passed on from a key's earlier events`;
-  });
 }
 
 function ofGrowth({ inputs, pipeline }: BackfillFacts): string | null {
@@ -122,75 +46,68 @@ function ofGrowth({ inputs, pipeline }: BackfillFacts): string | null {
   return `${cause}. Wait until retention has removed those from before, or run: threadkeeper events reprocess ${pipeline}`;
 }
 
-function ofRemovedEvents(facts: BackfillFacts): string | null {
-  const { inputs, fromMs } = facts;
-  const cut = inputs.find(({ removedBeforeMs }) => removedBeforeMs !== null);
-  if (cut === undefined && fromMs === null) return null;
-  // The advice to set `from` has to work, so the steps are judged as of the earliest one.
-  const earliestMs = earliestFromMs(facts, fromMs ?? earliestFromMs(facts, Infinity));
-  const wantedMs = Math.max(fromMs ?? earliestMs, earliestMs);
-  const obstacle = obstacleOf(facts, wantedMs, earliestMs);
-  if (cut === undefined) return obstacle && `${obstacle.cause}. Its inputs still have all events, so leave out from`;
-  if (obstacle !== null) return `${obstacle.cause}. ${obstacle.advice}`;
-  if (wantedMs === fromMs) return null;
-  return `topic ${cut.topic} no longer has its first events. Set from (--from) to ${isoTime(earliestMs)} or later, to replace only the windows that begin then`;
+/** The steps whose state it would replace, although that has had lost events. */
+function oldSteps({ branch }: BackfillFacts, { added }: Cutoff): readonly StepFacts[] {
+  return branch.stored.filter(({ name, table }) => table === null && !added.includes(name));
 }
 
-/** The steps of the branch that have had events before this time. */
-function olderThan({ branch, addedMs }: BackfillFacts, fromMs: number): readonly StepFacts[] {
-  return branch.stored.filter(({ name, table }) => table === null && !isAddedAfter(addedMs.get(name), fromMs));
+function causeAt({ name }: StepFacts, { losses }: Cutoff): string {
+  return (losses.findLast(({ steps }) => steps.includes(name)) as Loss).cause;
 }
 
-export function isAddedAfter(addedMs: number | undefined, fromMs: number): boolean {
-  return addedMs !== undefined && addedMs > fromMs;
-}
-
-/** @param fromMs  decides which steps count as added. Those are partial anyway, so their reach does not count */
-function earliestFromMs(facts: BackfillFacts, fromMs: number): number {
-  const { branch, inputs, aheadMs } = facts;
-  const older = olderThan(facts, fromMs).filter((step) => !isTotal(step));
-  /** From which time on a step's results are whole. A window's go by their end. */
-  const wholeMs = new Map<StepFacts, number>();
-  let earliestMs = -Infinity;
-  for (const step of branch.running) {
-    const removedBeforeMs =
-      step.kind === 'from' ? inputs.find(({ topic }) => topic === step.topic)?.removedBeforeMs : null;
-    const before = branch.graph.inputsOf(step).map((input) => wholeMs.get(input) ?? -Infinity);
-    const inputMs = Math.max((removedBeforeMs ?? -Infinity) + aheadMs, ...before);
-    const ownMs = inputMs + (older.includes(step) ? (step.past?.reachMs ?? 0) : 0);
-    wholeMs.set(step, ownMs);
-    // `from` is compared with the start of a window, so that needs only whole inputs.
-    if (step.kind === 'from' || older.includes(step))
-      earliestMs = Math.max(earliestMs, step.kind === 'window' ? inputMs : ownMs);
+function ofTotals(facts: BackfillFacts, cutoff: Cutoff): string | null {
+  const step = oldSteps(facts, cutoff).find(({ name }) => cutoff.marking.includes(name));
+  if (step === undefined) {
+    const total = facts.branch.stored.find((one) => isTotal(one) && !cutoff.marking.includes(one.name));
+    if (total === undefined || facts.fromMs === null) return null;
+    return `step ${total.name} has no windows that could stay. Its inputs still have all events, so leave out from`;
   }
-  return Math.ceil(earliestMs);
+  const cause = `the state of step ${step.name} has events that are gone, because ${causeAt(step, cutoff)}`;
+  if (step.kind === 'lookup')
+    return `${cause}. Leave its tables as they are: a new name or a reprocess would lose those rows`;
+  const copy = 'keep this step, and deploy a copy of it and of its table, each with a new name';
+  return `${cause}. To compute it from the events that are left, ${copy}. The copy lacks the others, so its values are partial`;
 }
 
-interface Obstacle {
-  readonly cause: string;
-  readonly advice: string;
+function ofOpenSteps(facts: BackfillFacts, cutoff: Cutoff): string | null {
+  for (const step of oldSteps(facts, cutoff)) {
+    const lostMs = endOf(cutoff.lost.get(step.name) ?? []);
+    const clearMs = lostMs + 1 + (step.past?.lateMs ?? 0);
+    if (step.kind === 'lookup' || clearMs <= facts.watermarkMs) continue;
+    const cause = `step ${step.name} still holds events that are gone, because ${causeAt(step, cutoff)}`;
+    const advance = `If no earlier event will come, run: threadkeeper events advance ${facts.pipeline} --to ${isoTime(clearMs)}`;
+    return `${cause}. Wait until the time of ${facts.pipeline} has reached ${isoTime(clearMs)} in all partitions. ${advance}`;
+  }
+  return null;
 }
 
-function obstacleOf(facts: BackfillFacts, fromMs: number, earliestMs: number): Obstacle | null {
-  const { pipeline, watermarkMs } = facts;
-  const older = olderThan(facts, fromMs);
-  const rename =
-    'To compute it from the events that are left, give it a new name, deploy that, and repeat the backfill';
-  const total = older.find((step) => isTotal(step) || lacksRows(facts, step));
-  if (total !== undefined)
-    return { cause: `the state of step ${total.name} has events from before ${isoTime(fromMs)}`, advice: rename };
-  const closedAt = ({ past }: StepFacts, timeMs: number): number => past?.closedAt?.(timeMs) ?? timeMs;
-  const open = older.find((step) => closedAt(step, fromMs) > watermarkMs);
-  if (open === undefined) return null;
-  const cause = `step ${open.name} has been open since before ${isoTime(fromMs)}`;
-  if (earliestMs > -Infinity && older.every((step) => closedAt(step, earliestMs) <= watermarkMs))
-    return { cause, advice: `Set from (--from) to ${isoTime(earliestMs)}` };
-  const closing = `Wait until the time of ${pipeline} has reached ${isoTime(closedAt(open, fromMs))} in all partitions`;
-  return { cause, advice: `${closing}. ${rename}` };
+/** Null unless `from` could prove more than the record does. */
+export function refusalWithoutFrom(facts: BackfillFacts): string | null {
+  const [strict, lenient] = [unrecordedLossesOf(facts), unrecordedLossesOf({ ...facts, fromMs: -Infinity })];
+  const loss = strict.find(({ spans }, at) => endOf(spans) > endOf(lenient[at]?.spans ?? []));
+  if (facts.fromMs !== null || loss === undefined) return null;
+  const cause = `${loss.cause}, and the release that has read them has not recorded their times`;
+  return `${cause}. Set from (--from) to an event time from which on no event is missing. Earlier windows then stay, and nothing is deleted`;
 }
 
-/** A row stays valid long after its event is gone. */
-function lacksRows({ branch: { graph }, inputs }: BackfillFacts, step: StepFacts): boolean {
-  const rows = step.kind === 'lookup' ? inputsIn(graph.upTo(graph.inputsOf(step).slice(1))) : [];
-  return inputs.some(({ topic, removedBeforeMs }) => removedBeforeMs !== null && rows.includes(topic));
+/** What stays as it is, and what is partial. */
+export function warningsOf({ branch, inputs }: BackfillFacts, cutoff: Cutoff | null): readonly string[] {
+  if (cutoff === null) return [];
+  const ofLosses = [...new Set(cutoff.losses.map(({ cause }) => cause))].map((cause) => {
+    const spans = unionOf(cutoff.losses.flatMap((one) => (one.cause === cause ? one.spans : [])));
+    const [fromMs = -Infinity] = spans[0] ?? [];
+    const when = `${fromMs === -Infinity ? 'before' : `between ${isoTime(fromMs)} and`} ${isoTime(endOf(spans) + 1)}`;
+    return `${cause}. Their times are ${when}. Values that may have those events stay as they are, and so do keys without a new value`;
+  });
+  const ofCompacted = inputs.flatMap(({ topic, isCompacted }) =>
+    isCompacted === false
+      ? []
+      : `topic ${topic} may have lost events to compaction, so nothing is deleted, and newer values stay`,
+  );
+  const partial = branch.stored.filter(({ name }) => cutoff.marking.includes(name));
+  return [
+    ...ofLosses,
+    ...ofCompacted,
+    ...partial.map(({ name }) => `step ${name} lacks the events that are gone, so its results are partial`),
+  ];
 }

@@ -3,11 +3,15 @@
 /** The options of `backfill`. */
 export interface BackfillOptions {
   /**
-   * An event time, in milliseconds since 1970. You need it if retention has removed events. Only windows that begin then or later are
-   * replaced. Earlier ones stay, and so do keys without a new value.
+   * An event time, in milliseconds since 1970. Only windows that begin then or later are replaced. Earlier ones stay, and so do keys
+   * without a new value. You need it only if events are gone that 0.1.4 has read.
    */
   readonly from?: { readonly timeMs: number } | undefined;
-  /** Counts the events and results that fail, and goes on. Default false: the first one ends the backfill, with nothing changed. */
+  /**
+   * Counts the events and results that fail, and goes on. Default false: the first one ends the backfill, with nothing changed.
+   *
+   * An `UnavailableError` from a synchronous step always ends it.
+   */
   readonly skipFailed?: boolean | undefined;
   /** Ends the backfill with nothing changed, unless its switch has begun. */
   readonly signal?: AbortSignal | undefined;
@@ -24,7 +28,7 @@ export interface BackfillReport {
   readonly steps: readonly string[];
   /** The steps `mapAsync` that call their services again. */
   readonly calls: readonly string[];
-  /** The topics that it reads. Markers of transactions have offsets too, so there may be fewer events. */
+  /** The topics that it reads, and about how many events each has. On Kafka, that includes the markers of transactions. */
   readonly reads: readonly { readonly topic: string; readonly offsets: number }[];
   /** How many values it has added, replaced or deleted. A key's value and each window of its history count as one. 0 in a dry run. */
   readonly changed: number;

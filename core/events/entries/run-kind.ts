@@ -40,10 +40,14 @@ export interface RunKind {
   runOf(key: CurrentKey): { readonly phase?: RunPhase | undefined } | undefined;
   /** For the phase index. It must agree with the phase of `runOf`, and it must be quick, because it follows each stored change. */
   readonly standingOf: (run: OpenRun) => Standing;
-  /** From what is committed. Undefined if the key's state is not a run. */
+  /** Undefined if the key's committed state is not a run. */
   listing(key: CurrentKey): Listing | undefined;
   /** Returns the data of the run's command, or undefined if the run is not selected. */
   select(key: CurrentKey, decision: DecidedSelection): object | undefined;
+  /** Set if the indexes tell which runs this cancel ends. That saves reading them all. */
+  plainCancelOf?(decision: DecidedSelection): PlainCancel | undefined;
+  /** Whether a retry has opened the committed run again after this decision, by the clock. */
+  isReopenedAfter(key: ViewedKey, decision: DecidedSelection, nowMs: number): boolean;
   /** Whether the run began after this cancel by its offset, but before it by the clock. */
   isSparedButOlder(key: CurrentKey, command: Delivery): boolean;
   /**
@@ -53,6 +57,14 @@ export interface RunKind {
   resultIn?(state: unknown, key: string, run: AwaitedRun): object | undefined;
   /** Responds for a new key that has only this unhandled event. Undefined unless the query waits for the result of that start. */
   awaitOnlyStart?(query: unknown, event: Delivery['event']): OpenWait | undefined;
+}
+
+/** It ends each earlier run that waits or is delayed. */
+export interface PlainCancel {
+  /** If set, only the runs that had this phase at the decision. */
+  readonly phase: 'waiting' | 'delayed' | undefined;
+  /** It says nothing about the runs with this label. */
+  readonly except: { readonly name: string; readonly value: string };
 }
 
 /** A `Reading` that waits for the end of a run. */
@@ -189,7 +201,7 @@ export interface DecisionRequest {
 
 /** What a decision has done. */
 export interface Decided {
-  /** How many runs have acted. */
+  /** How many runs have acted, or are sure to. */
   readonly count: number;
   /** The pipeline is paused, so the runs are only selected. They handle their cancels once it resumes. */
   readonly isStored?: true;

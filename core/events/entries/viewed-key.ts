@@ -5,7 +5,7 @@ import type { Labels } from '../labels/labels.ts';
 import { type KeyRecord, parseKeyRecord } from '../state/key-record.ts';
 import type { KeyStore } from '../state/key-store.ts';
 import { keyNoteRange } from '../state/record-format.ts';
-import { isInBackoff, refRange, type TaskStage, taskIn } from '../tasks/task-record.ts';
+import { isInBackoff, refRange, type StoredTask, type TaskStage, taskIn } from '../tasks/task-record.ts';
 import type { EntriesOptions, Entry } from './entries.ts';
 import { StoredEntries } from './stored-entries.ts';
 
@@ -26,6 +26,8 @@ export interface ViewedKey {
   task(name: string): ViewedTask | undefined;
   /** @internal Whether one of its tasks waits because an attempt has failed. */
   hasBackoff?(nowMs: number): boolean;
+  /** @internal When one of its tasks last began to wait after a failure; 0 if none has. */
+  lastFailedMs?(): number;
 }
 
 /** The attempts of a task. Times are in milliseconds since 1970. */
@@ -64,7 +66,8 @@ export function viewedKey(key: string, { state, labels = {} }: KeyRecord, stored
     labels,
     entries: { get, list },
     task: (name) => viewedTask(stored.records, key, name),
-    hasBackoff: (nowMs) => hasBackoff(stored.records, key, nowMs),
+    hasBackoff: (nowMs) => tasksOf(stored.records, key).some((task) => isInBackoff(task, nowMs)),
+    lastFailedMs: () => Math.max(0, ...tasksOf(stored.records, key).map(({ failedMs = 0 }) => failedMs)),
   };
 }
 
@@ -72,11 +75,9 @@ export function committedKey(records: KeyStore, key: string): ViewedKey {
   return viewedKey(key, parseKeyRecord(records.key(key)?.text ?? null), new StoredEntries(records, key));
 }
 
-function hasBackoff(records: KeyStore, key: string, nowMs: number): boolean {
-  return records.noteNames({ ...keyNoteRange('j', key), limit: TASKS_READ_MAX }).some((ref) => {
-    const task = taskIn(records.note(ref));
-    return task !== null && isInBackoff(task, nowMs);
-  });
+function tasksOf(records: KeyStore, key: string): StoredTask[] {
+  const refs = records.noteNames({ ...keyNoteRange('j', key), limit: TASKS_READ_MAX });
+  return refs.flatMap((ref) => taskIn(records.note(ref)) ?? []);
 }
 
 function viewedTask(records: KeyStore, key: string, name: string): ViewedTask | undefined {

@@ -24,10 +24,13 @@ export function matchesQuery({ text, field }: EventQuery, { event, record }: Can
   const has = (value: unknown): boolean => typeof value === 'string' && value.toLowerCase().includes(wanted);
   // A key with a schema is decoded in the record only.
   const keys = [keyOf(event), record?.key];
+  // In JSON, quotes, backslashes and line ends are escaped.
+  const escaped = JSON.stringify(wanted).slice(1, -1);
+  const inJson = (json = ''): boolean => has(json) || (escaped !== wanted && json.toLowerCase().includes(escaped));
   const inContent = (): boolean =>
     has(event.data) ||
-    has(JSON.stringify(event.data)) ||
-    has(Buffer.from(event.data_base64 ?? '', 'base64').toString());
+    inJson(JSON.stringify(event.data)) ||
+    inJson(Buffer.from(event.data_base64 ?? '', 'base64').toString());
   switch (field) {
     case 'id':
       return event.id === text;

@@ -35,7 +35,7 @@ export function jsonLossIn(value: unknown, root: string): string | null {
 /** Like `jsonLossIn`, for an event's data. It takes an invalid event too. */
 export function lossInEvent(event: { readonly data?: unknown } | null | undefined): string | null {
   // Data becomes text only if it loses nothing.
-  if (event == null || dataTextOf(event) !== undefined) return null;
+  if (event == null || dataTextOf(event) !== undefined || isSimple(event.data, 0)) return null;
   const loss = jsonLossIn(event.data, 'data');
   // Another program's record may have a number such as 1e999. It is passed on with its own bytes.
   return loss?.endsWith('Infinity') && RECORD in event ? null : loss;

@@ -50,6 +50,8 @@ export function recordOf(event: CloudEvent, timeMs?: number): DeliveredRecord {
 /**
  * Creates an event that is written as exactly this record, without CloudEvents headers. Emit, yield or publish it like
  * any other event.
+ *
+ * The event keeps its record through a spread or a remote call, but not through JSON or `structuredClone`.
  * @throws TypeError that names the invalid part
  */
 export function plainRecord(init: PlainRecordInit): EventInit {

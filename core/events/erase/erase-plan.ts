@@ -10,13 +10,21 @@ import { ERASE_KEYS_MAX, type TopicContent } from './erased-records.ts';
 /** What `erase` removes: a key, a list of keys, or all keys that begin with a prefix. */
 export type KeysToErase = string | readonly string[] | { readonly prefix: string };
 
-/** Selects where `erase` removes a key. */
+/**
+ * Selects where `erase` removes a key.
+ *
+ * Other keys' events keep flowing during an erase. An event of the key that you publish meanwhile may be erased too. An erase by
+ * prefix includes keys that are created meanwhile. If you erase only a parent's key, its open children are cancelled. Up to
+ * 100,000 keys cost one rewrite of each file. With `connect`, all processes erase, and you must repeat an erase that a crash has
+ * interrupted. The dead letter of a result has the result's key.
+ */
 export interface EraseOptions {
   /** The pipelines to erase the keys from, each with the topic that it reads. Default: all. */
   readonly pipelines?: readonly string[] | undefined;
   /**
    * Other topics to erase the keys from. Default: the local topics that those pipelines write under the key of their input. If one of
-   * their outputs may have other keys, the erase rejects until you set this.
+   * their outputs may have other keys, the erase rejects until you set this. Without `pipelines`, it also does if data would stay in
+   * another local topic, in state under other keys, or in an operator without `keyOfEntry`.
    */
   readonly topics?: readonly string[] | undefined;
   /** Only reports what it would erase. Default false. */
@@ -39,6 +47,17 @@ export interface EraseResult {
 
 /** A place that may still have data of an erased key. */
 export interface NotErased {
+  /**
+   * - `copies`: backups, znodes, log lines, an earlier `storeDir`, what handlers have copied, and the key's name in the timelines
+   *   of keys that emitted to it. Always listed.
+   * - `topics`: topics that the erase did not cover.
+   * - `pipeline`: a pipeline that it did not cover, or one that has stored the key's data under other keys.
+   * - `external`: records on Apache Kafka, until compaction or retention removes them.
+   * - `process`: the `storeDir` of a process that left during the erase. The same holds, unlisted, for one that was not running.
+   * - `replies`: replies that have no key, for an hour.
+   * - `operator`: the state of a removed operator, or of yours without `keyOfEntry`.
+   * - `file`: a damaged segment, a file that recovery has set aside, or the links of a running backup.
+   */
   readonly kind: 'copies' | 'topics' | 'pipeline' | 'external' | 'process' | 'operator' | 'replies' | 'file';
   readonly detail: string;
 }

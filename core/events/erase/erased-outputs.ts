@@ -32,10 +32,16 @@ export function outputsToErase({ all, chosen, placeOf }: Erase): readonly string
   const open = outputs.filter((topic) => placeOf(topic) !== null && !same.includes(topic));
   if (open.length === 0) return same;
   const reasons = open.map((topic) => `topic ${topic} ${mixed.get(topic) ?? 'is external, and would get tombstones'}`);
-  const flags = same.map((topic) => `--topic ${topic}`).join(' ') || '--no-topic';
+  const everywhere = `To erase everywhere, if the keys mean the same there, ${passTopics([...same, ...open])}`;
   throw new RangeError(
-    `nothing was erased, because you have to name the topics: ${reasons.join(', and ')}. To leave ${open.join(' and ')} out, pass { topics: ${JSON.stringify(same)} } (${flags}). Add a topic to that list if the keys mean the same there`,
+    `nothing was erased, because you have to name the topics: ${reasons.join(', and ')}. To leave ${open.join(' and ')} out, ${passTopics(same)}. ${everywhere}`,
   );
+}
+
+/** How to name these topics, in a program and on the command line. */
+export function passTopics(topics: readonly string[]): string {
+  const flags = topics.map((topic) => `--topic ${topic}`).join(' ') || '--no-topic';
+  return `pass { topics: ${JSON.stringify(topics)} } (${flags})`;
 }
 
 /** Each with the reason. The results of their readers have such keys too. */

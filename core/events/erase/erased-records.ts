@@ -180,7 +180,7 @@ function* namedBy(records: KeyStore, keys: StoredKeys): Generator<StoreRecord | 
 }
 
 function* keysWith(records: KeyStore, prefix: string): Generator<StoredKey> {
-  for (let after: string | null | undefined = null; after !== undefined; ) {
+  for (let after: string | null | undefined = null; after !== undefined;) {
     const page = records.keys(pageRange({ prefix, after, limit: PAGE }));
     yield* page;
     after = page.at(-1)?.key;
@@ -199,7 +199,7 @@ function* candidateNotes(records: KeyStore, keys: StoredKeys): Generator<Note | 
 }
 
 function* notesIn(records: KeyStore, range: { readonly from: string; readonly before: string }): Generator<Note> {
-  for (let from: string | null = range.from; from !== null; ) {
+  for (let from: string | null = range.from; from !== null;) {
     const notes: Note[] = records
       .noteNames({ ...range, from, limit: PAGE })
       .flatMap((name) => records.noteHead(name) ?? []);

@@ -12,7 +12,7 @@ export function usesOtherKeys({ operators }: PipelineShape): boolean {
 /** For such a pipeline. Null if it has neither state nor outputs. */
 export function leftUnderOtherKeys(
   pipeline: PipelineShape,
-  { hasState }: { readonly hasState: boolean },
+  { hasState, hasTables }: { readonly hasState: boolean; readonly hasTables: boolean },
 ): NotErased | null {
   const { name } = pipeline;
   const topics = [...new Set(outputsOf(pipeline).map(({ topic }) => topic))].map((topic) => `topic ${topic}`);
@@ -21,5 +21,8 @@ export function leftUnderOtherKeys(
   const problem = `pipeline ${name} may keep data of the erased events under other keys, in ${places.join(' and ')}`;
   const first = topics.length === 0 ? '' : `erase those keys from ${topics.join(' and ')}, `;
   const advice = `${first}run "threadkeeper events reprocess ${name} --from start", and then erase again`;
-  return { kind: 'pipeline', detail: `${problem}: ${advice}` };
+  // A backfill replaces the values, but the state topic keeps the earlier ones until it is compacted.
+  const backfill = `To correct its tables while they stay readable, run "threadkeeper events backfill ${name}". `;
+  const detail = `${problem}. ${hasState && hasTables ? backfill : ''}To remove that data from all files, ${advice}`;
+  return { kind: 'pipeline', detail };
 }

@@ -24,6 +24,8 @@ export interface InputFacts {
   /** Whether it is on the cluster of the group. */
   readonly isListed: boolean;
   readonly hasOffsets: boolean;
+  /** Whether an app that has not stopped cleanly has left them. */
+  readonly mayLag: boolean;
   readonly hasEvents: boolean;
 }
 
@@ -31,5 +33,6 @@ export interface InputFacts {
 export function inputsInDoubt(trace: Trace, inputs: readonly InputFacts[]): readonly string[] {
   if (trace !== 'merged') return [];
   const isKnown = inputs.some(({ hasOffsets }) => hasOffsets);
-  return inputs.flatMap(({ topic, isListed, hasEvents }) => (hasEvents && !(isListed && isKnown) ? topic : []));
+  const isInDoubt = ({ isListed, hasEvents, mayLag }: InputFacts) => hasEvents && (mayLag || !(isListed && isKnown));
+  return inputs.filter(isInDoubt).map(({ topic }) => topic);
 }

@@ -44,7 +44,12 @@ export type StreamChunk<Data = unknown> =
 
 /** The options of `stream`. */
 export interface StreamOptions {
-  /** The id of the last chunk that you have. Default: you get the chunks of running tasks from their start. */
+  /**
+   * The id of the last chunk that you have. Default: you get the chunks of running tasks from their start.
+   *
+   * An unknown or expired id gives a `reset` for each running task that has written, and then its chunks. Without such
+   * a task, the `reset` has `task: null`.
+   */
   readonly after?: string | null | undefined;
 }
 

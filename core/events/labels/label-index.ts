@@ -15,7 +15,7 @@ import type { LabelFilter, Labels } from './labels.ts';
 const { stringify: json } = JSON;
 const CHANGED_MAX = 1024;
 /** Writing them all at once would hold the thread for tens of milliseconds. */
-const WRITTEN_AT_ONCE = 128;
+const WRITTEN_AT_ONCE = 32;
 
 /** Selects keys by an index. */
 export interface KeyFilter {
@@ -69,6 +69,7 @@ export class LabelIndex {
   readonly #counts: StoredCounts;
   /** By key: the labels that the store has, and the current ones. */
   readonly #changed = new Map<string, { readonly before: string; readonly after: string }>();
+  #lastAsked: { readonly name: string; readonly value: string; readonly has: boolean } | null = null;
 
   constructor(store: OrderedStore) {
     this.#store = store;
@@ -85,6 +86,7 @@ export class LabelIndex {
   /** @param count  of the keys that have changed first. Default: all */
   flush(count = Infinity): void {
     if (this.#changed.size === 0) return;
+    this.#lastAsked = null;
     const [readBefore, readAfter] = [labelReader(), labelReader()];
     const kept = this.#changed.size - count;
     for (const [key, { before, after }] of this.#changed) {
@@ -138,6 +140,15 @@ export class LabelIndex {
       JSON.parse(one),
     );
     return new Map(values.map((value) => [value, this.countOf(name, value)]));
+  }
+
+  /** Cheap enough to ask for each of many keys. */
+  hasValue(name: string, value: string): boolean {
+    this.flush();
+    const last = this.#lastAsked;
+    if (last?.name === name && last.value === value) return last.has;
+    this.#lastAsked = { name, value, has: this.countOf(name, value) > 0 };
+    return this.#lastAsked.has;
   }
 
   countOf(name: string, value: string): number {

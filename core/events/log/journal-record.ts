@@ -66,7 +66,7 @@ export function decodeJournal(file: Buffer): JournalContent {
   const pieces: JournalPiece[] = [];
   const unreadAt: number[] = [];
   let readTo = 0;
-  for (let at = 0; at + HEADER_BYTES < file.length; ) {
+  for (let at = 0; at + HEADER_BYTES < file.length;) {
     const start = at + HEADER_BYTES;
     const end = start + file.readInt32BE(at);
     if (end <= start || end > file.length) {

@@ -23,7 +23,7 @@ export function idleThreads({ threads, topic, partitions, assigned, meets }: Thr
   ];
   if (meets !== null)
     return remark(
-      `its values have to meet ${meets}. To spread the heavy steps, move them into a definition of their own that reads one topic and ends with to`,
+      `its values have to meet ${meets}. To spread the heavy steps, move them into a stream of their own that reads one topic and ends with to`,
     );
   const has =
     assigned < partitions

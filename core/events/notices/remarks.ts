@@ -7,7 +7,7 @@
 import { NOTICE_KINDS, type Notice, type NoticeCode } from '../../kit/findings/notice.ts';
 
 /** A notice without the members that its kind supplies. */
-export interface Remark extends Pick<Notice, 'pipeline' | 'topic' | 'detail' | 'progress'> {
+export interface Remark extends Pick<Notice, 'pipeline' | 'table' | 'topic' | 'detail' | 'progress'> {
   readonly code: NoticeCode;
   /** Tells the remarks of one source apart, while their details change. */
   readonly subject?: string;

@@ -117,9 +117,9 @@ export function* movesOutOf(
     for (const target of targets) {
       const value = source.peek(name);
       const table = tables[target] as StateTable;
-      // A growth waits until all partitions have caught up. Those that an upgrade joins may each have a backlog.
+      // A growth waits until all partitions have caught up. Those that become one may each have a backlog.
       if (name === CLOCK_ENTRY && growth.to < growth.from) table.put(name, earlierClock(table.get(name), value));
-      else adopt({ name, value, hasKey, growth: growth.from, partition, outOfOrderMs }, table);
+      else adopt({ name, value, hasKey, growth: growth.from, partition, outOfOrderMs, source }, table);
       if (hasKey) {
         onLeaving?.(name, source);
         source.delete(name);
@@ -219,7 +219,7 @@ export class Obstacles {
   /** It begins with `operator`. Null if all can be placed. */
   get refusal(): string | null {
     const [first] = this.#unplaced.all;
-    if (first === undefined) return this.#disagreement();
+    if (first === undefined) return this.disagreeing && this.#disagreement(this.disagreeing);
     const { placed, change } = first;
     if (placed.obstacle !== null) return `operator ${placed.name} has open state, and ${placed.obstacle}`;
     const key = JSON.stringify(this.#unplacedKeyIn(placed, change));
@@ -236,7 +236,14 @@ export class Obstacles {
     });
   }
 
-  #disagreement(): string | null {
+  #disagreement(operator: string): string {
+    const { from, to } = this.#growth;
+    const what = `operator ${operator} has changed its options, and not all partitions have passed that change yet`;
+    return `${what}. Grow to a multiple of ${from} partitions, such as ${from * Math.ceil(to / from)}`;
+  }
+
+  /** The operator whose partitions would join their keys, but read them by different options. */
+  get disagreeing(): string | null {
     const { from, to } = this.#growth;
     const step = divisorOf(from, to);
     const { all } = this.#layouts;
@@ -248,8 +255,7 @@ export class Obstacles {
       const others = joined.map((one) => byPlace.get(`${one.partition} ${operator} ${key}`));
       // A step that has had no event in a partition has recorded no options there.
       if (others.every((other) => other === value || (other === undefined && key.endsWith(DEFINITION_ENTRY)))) continue;
-      const what = `operator ${operator} has changed its options, and not all partitions have passed that change yet`;
-      return `${what}. Grow to a multiple of ${from} partitions, such as ${from * Math.ceil(to / from)}`;
+      return operator;
     }
     return null;
   }

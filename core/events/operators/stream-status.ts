@@ -1,6 +1,6 @@
 /** What `status`, the metrics and the page report of a pipeline with operators: its steps, and its event time. */
 
-/** An operator of the rc file, or a step of a definition. The counts start with the process, and cover only what is committed. */
+/** An operator of the rc file, or a step of a stream. The counts start with the process, and cover only what is committed. */
 export interface StepStatus {
   /** Unique in its pipeline, such as `window`, `window#2` for a second operator, or `map-2` for a second step. */
   readonly name: string;
@@ -46,10 +46,10 @@ export interface StateSize {
   readonly bytes: number;
 }
 
-/** Where event time stands in one partition, for a `window`, a `join` or a definition. Times are in milliseconds since 1970. */
+/** Where event time stands in one partition, for a `window`, a `join` or a stream. Times are in milliseconds since 1970. */
 export interface PartitionTime {
   readonly partition: number;
-  /** The operator that has this clock. All steps of a definition share one, called `steps`. */
+  /** The operator that has this clock. All steps of a stream share one, called `steps`. */
   readonly operator: string;
   /** No earlier event is expected. Null until it has begun to move. */
   readonly watermarkMs: number | null;
@@ -80,11 +80,11 @@ export interface PartitionTime {
   readonly cause: string | null;
 }
 
-/** A worker thread that runs steps of a definition. */
+/** A worker thread that runs steps of a stream. */
 export interface ThreadStatus {
-  /** Its number in its process, from 1. Definitions share the threads, and one that is replaced keeps its number. */
+  /** Its number in its process, from 1. Streams share the threads, and one that is replaced keeps its number. */
   readonly thread: number;
   readonly partitions: readonly number[];
-  /** How long it has run this definition's batches and ticks, since the start or the last reload. */
+  /** How long it has run this stream's batches and ticks, since the start or the last reload. */
   readonly busyMs: number;
 }

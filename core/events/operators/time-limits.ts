@@ -22,6 +22,8 @@ export interface TimeLimits {
   storedMs: number | null;
   /** In a reprocess: the silence after the event at hand has begun at this time. Null if it begins now. */
   arrivedMs: number | null;
+  /** When the event at hand was written to its topic. Infinity if that is unknown. */
+  writtenMs: number;
   /** For a definition that merges: the `storedMs` of the latest event's `Origin`. No clock goes by it. */
   inputStoredMs: number | null;
 }
@@ -36,6 +38,7 @@ export function noLimits(): TimeLimits {
     advancedMs: -Infinity,
     storedMs: null,
     arrivedMs: null,
+    writtenMs: Infinity,
     inputStoredMs: null,
   };
 }

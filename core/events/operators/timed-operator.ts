@@ -40,6 +40,8 @@ export interface Outlook extends ClockReading {
   readonly pending: Pending;
   /** How far the start of a result can lie before its time. */
   readonly spanMs: number;
+  /** Only in a definition: see `latestMsIn`. */
+  readonly latestMs?: number;
 }
 
 export interface TimedOperator {

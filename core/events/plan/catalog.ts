@@ -9,6 +9,9 @@ import { deadLetterTopicOf } from '../topics/names.ts';
 import { handlerPipelineOf } from './config-shape.ts';
 import { mergedTopicOf } from './outline.ts';
 
+/** Its children are the entries, by stored name. */
+export const CATALOG_PATH = '/threadkeeper/catalog';
+
 export interface TopicPlace {
   readonly topic: string;
   readonly propagator: string;
@@ -52,6 +55,8 @@ export interface CatalogEntry {
   /** Null: it is removed, or reads nothing durable. */
   readonly place: Place | null;
   readonly earlier: readonly EarlierPlace[];
+  /** Of its names in Kafka. Null or absent: it is not on Kafka, or the entry does not say. */
+  readonly prefix?: string | null;
 }
 
 /** What the catalog needs to know of a configured pipeline. It is JSON, and has no secrets. */
@@ -67,6 +72,8 @@ export interface WantedPipeline extends Place {
   readonly isDefined?: boolean | undefined;
   readonly isReader: boolean;
   readonly hasGenerator?: boolean | undefined;
+  /** Of its names in Kafka. */
+  readonly prefix?: string | null;
   /** Of its topic, if that has to be created. Null: the broker decides. */
   readonly partitions: number | null;
 }
@@ -168,11 +175,18 @@ function sharedEntry({ name, formerly, key }: WantedPipeline, rival: string): Na
 }
 
 function entryOf(wanted: WantedPipeline, storedName: string, before: CatalogEntry | null): CatalogEntry {
-  const { name, topic, propagator, letters, isReader } = wanted;
+  const { name, topic, propagator, letters, isReader, prefix = null } = wanted;
   const names = new Set([storedName, ...(before === null ? [] : [...before.formerNames, before.name])]);
   names.delete(name);
   const place = isReader && isInspectable(wanted) ? { topic, propagator, letters } : null;
-  return { storedName, name, formerNames: [...names], topic, ...leaving(before, place) };
+  return {
+    storedName,
+    name,
+    formerNames: [...names],
+    topic,
+    ...leaving(before, place),
+    ...(prefix !== null && { prefix }),
+  };
 }
 
 function leaving(before: CatalogEntry | null, place: Place | null): Pick<CatalogEntry, 'place' | 'earlier'> {

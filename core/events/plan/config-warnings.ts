@@ -1,5 +1,5 @@
 /**
- * Warns of valid configurations that are probably unintended: topics that nothing feeds or reads, operators without a
+ * Warns of valid configurations that are probably unintended: topics that nothing reads, operators without a
  * destination, events that circulate for ever, dead letters that return to their own pipeline, unknown topics, ports that are
  * used twice, state by a field that the topic is not partitioned by.
  *
@@ -25,13 +25,13 @@ import { type OrderWarning, orderWarnings } from './order-warnings.ts';
 import { definedSteps } from './outline.ts';
 
 type WarningCode =
-  | 'unfed-topic'
   | 'unread-topic'
   | 'unknown-topic'
   | 'no-output'
   | 'endless-circle'
   | 'dead-letter-circle'
   | 'not-partitioned'
+  | 'filtered-table'
   | OrderWarning['code']
   | IdWarning['code']
   | 'taken-port';
@@ -51,7 +51,6 @@ export function flowWarnings(
 ): readonly ConfigWarning[] {
   const topics = topicsOf({ pipelines, topics: declared });
   return [
-    ...unfed(pipelines),
     ...unread(pipelines, topics),
     ...unknown(pipelines, topics),
     ...withoutOutput(pipelines),
@@ -60,7 +59,28 @@ export function flowWarnings(
     ...pipelines.flatMap((pipeline) => notPartitioned(pipeline, pipelines)),
     ...orderWarnings(pipelines),
     ...idWarnings({ pipelines, topics: declared }),
+    ...filteredTables(pipelines, topics),
   ];
+}
+
+function filteredTables(pipelines: readonly PipelineShape[], topics: ReadonlyMap<string, StepShape>): ConfigWarning[] {
+  return pipelines.flatMap(({ name, operators }, index) =>
+    operators
+      .flatMap((step) => flowOf(step).undecidedFilters ?? [])
+      .filter(({ topic }) => isCompacted(topics.get(topic)?.options))
+      .map(({ refusal }) => ({
+        code: 'filtered-table' as const,
+        key: `pipelines[${index}]`,
+        message: `pipeline ${name} ${refusal}`,
+        isSure: true,
+      })),
+  );
+}
+
+/** By the options of `log`, or of `kafka`. */
+function isCompacted(options: unknown): boolean {
+  const policy = fieldOf(options, 'cleanup') ?? fieldOf(fieldOf(options, 'settings'), 'cleanup.policy');
+  return /compact|both/.test(String(policy));
 }
 
 /**
@@ -84,23 +104,6 @@ function notPartitioned(pipeline: PipelineShape, pipelines: readonly PipelineSha
       `topic ${topic} has ${partitions} partitions, and its generator does not key events by ${by.join(' or ')}: ` +
       `${operator.use} sees only a share of them in each partition. Set the generator's key to that part, or use one partition`;
     return [{ code: 'not-partitioned', key: `${keyOf(pipelines, pipeline)}.operators[${index}].options.by`, message }];
-  });
-}
-
-function unfed(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
-  const fed = new Set(
-    pipelines.flatMap((pipeline) => [
-      ...(pipeline.generator === null ? [] : [pipeline.topic]),
-      ...[...outputsOf(pipeline), ...sideOutputsOf(pipeline)].map(({ topic }) => topic),
-      ...(pipeline.handling.deadLetter === null ? [] : [pipeline.handling.deadLetter.topic]),
-    ]),
-  );
-  const firsts = firstOfTopic(pipelines.filter((pipeline) => isReader(pipeline)));
-  return firsts.flatMap((pipeline) => {
-    const { topic } = pipeline;
-    if (fed.has(topic)) return [];
-    const message = `no pipeline here feeds topic ${topic}: only programs and custom handlers can`;
-    return { code: 'unfed-topic', key: `${keyOf(pipelines, pipeline)}.topic`, message };
   });
 }
 
@@ -204,10 +207,6 @@ function wayBack(
 
 function mustTopics(pipeline: PipelineShape): readonly string[] {
   return outputsOf(pipeline).flatMap(({ topic, must }) => (must ? [topic] : []));
-}
-
-function firstOfTopic(pipelines: readonly PipelineShape[]): readonly PipelineShape[] {
-  return pipelines.filter(({ topic }, index) => pipelines.findIndex((one) => one.topic === topic) === index);
 }
 
 function keyOf(pipelines: readonly PipelineShape[], pipeline: PipelineShape): string {

@@ -1,6 +1,6 @@
 /**
- * Warns of two definitions that give the same ids to their events in one topic, if something drops a repeated id there. Their filters may
- * never both accept an event, so it is only a warning.
+ * Finds two definitions that give the same ids to their events in one topic, if something drops a repeated id there. A start refuses them:
+ * nothing shows whether their filters can both accept an event, and a lost event would leave no trace.
  */
 
 import { type FlowShape, fieldOf, flowOf, isReader, type PipelineShape, topicsOf } from './config-shape.ts';
@@ -9,6 +9,7 @@ export interface IdWarning {
   readonly code: 'same-ids';
   readonly key: string;
   readonly message: string;
+  readonly isSure: true;
 }
 
 export function idWarnings(flow: FlowShape): readonly IdWarning[] {
@@ -22,7 +23,7 @@ export function idWarnings(flow: FlowShape): readonly IdWarning[] {
       const problem = `pipelines ${first.name} and ${second.name} derive the same ids from the same events, and write them to topic ${topic}`;
       const advice = 'Set the option id of to in one of them, to a function that returns other ids';
       const message = `${problem}. If both write for one event, ${dropper} drops the second as a duplicate. ${advice}`;
-      return { code: 'same-ids', key: `pipelines[${pipelines.indexOf(second)}]`, message };
+      return { code: 'same-ids', key: `pipelines[${pipelines.indexOf(second)}]`, message, isSure: true };
     });
   });
 }

@@ -43,7 +43,7 @@ const COMPILER_HELPER =
 export function isIndexModule(code: string): boolean {
   const tokens = (code.replace(COMPILER_HELPER, '').match(TOKEN) ?? []).filter((token) => !/^\/[/*]/.test(token));
   const text = tokens.map((token) => (/^['"]./.test(token) ? '"" ' : `${token} `)).join('');
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const length = Math.max(...FORMS.map((form) => lengthOfMatch(form, text, at)));
     if (length === 0) return false;
     at += length;

@@ -39,6 +39,13 @@ interface Item {
   readonly delivery?: Delivery;
 }
 
+export interface WindowKey extends ViewedKey {
+  readonly unhandled: readonly Delivery[];
+  /** That of its record, or else of its first event. */
+  readonly partition: number;
+  readonly taskIds: readonly string[];
+}
+
 export class KeyWindow {
   /** The last key that it takes. Null while it has dropped none. */
   last: string | null = null;
@@ -66,7 +73,7 @@ export class KeyWindow {
   }
 
   /** In the order of its range. */
-  *keys(): Generator<ViewedKey & { readonly unhandled: readonly Delivery[] }> {
+  *keys(): Generator<WindowKey> {
     const items = this.#sorted();
     let first = 0;
     for (const [at, { key }] of items.entries()) {
@@ -78,7 +85,12 @@ export class KeyWindow {
       const viewed = committedKey(store, key);
       const marks = store.notes(CANCEL_NOTES).map(({ text }): CancelMark => parseMark(text));
       const events = own.flatMap(({ delivery }) => delivery ?? []);
-      yield { ...viewed, unhandled: events.filter((one) => !marks.some((mark) => covers(mark, one))) };
+      yield {
+        ...viewed,
+        unhandled: events.filter((one) => !marks.some((mark) => covers(mark, one))),
+        partition: store.key(key)?.partition ?? events[0]?.partition ?? 0,
+        taskIds: store.tasksOf(key).map(({ id }) => id),
+      };
     }
   }
 

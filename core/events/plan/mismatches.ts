@@ -63,7 +63,7 @@ export function mismatchesOf(
   return changes.flatMap((change) => {
     const successors = unfinished.includes(change.after.name) ? newPipelinesIn(changes) : [];
     const left = leftBehind(change).map((one) => (change.wanted === null ? { ...one, successors } : one));
-    return [...renamed(change, missing, checkpointed), ...splitState(change), ...left];
+    return [...renamed(change, missing, checkpointed), ...splitState(change), ...changedPrefix(change), ...left];
   });
 }
 
@@ -160,6 +160,20 @@ function renamed(
   }));
 }
 
+/** Under another prefix, all its topics in Kafka are new and empty. */
+function changedPrefix({ before, after, wanted }: CatalogChange): readonly Mismatch[] {
+  if (wanted === null || before?.prefix == null || after.prefix == null || before.prefix === after.prefix) return [];
+  return [
+    {
+      code: 'left-behind',
+      pipeline: after.name,
+      key: `${wanted.key}.propagator.options.prefix`,
+      problem: `pipeline ${after.name} would begin with empty topics under the prefix "${after.prefix}", and leave its events and state under "${before.prefix}"`,
+      fix: 'To keep them, change it back, and use "threadkeeper events move --all" from Kafka and back. To leave them, deploy once with "strict": false',
+    },
+  ];
+}
+
 /** Operators keep state by partition. So do processes that share a pipeline, but the event log has only one. */
 function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch[] {
   const { name, topic, place, earlier } = after;
@@ -169,11 +183,11 @@ function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch
   const { keys, operatorKeys = 0, timers, waiting, partitions } = old.left;
   const found = { code: 'state-by-partition', pipeline: name, key: `${wanted.key}.topic` } as const;
   const merged = mergedTopicOf(after.storedName);
-  // Its merge continues where it has stopped. With state, it is held.
+  // Its merge continues where it has stopped, and its tables become one.
   if (wanted.isMerged === true && old.topic !== merged) return [];
   if (isUnusedMerge(wanted, old, merged)) return [];
   if (wanted.isDefined === true && old.topic === merged) {
-    const problem = `pipeline ${name} no longer merges its inputs, and would read events of topic ${topic} again`;
+    const problem = `pipeline ${name} no longer reads all partitions in one process, and would read events of topic ${topic} again`;
     const then = operatorKeys > 0 ? `run "threadkeeper events reprocess ${name}"` : 'accept the repeated results';
     return [{ ...found, problem, fix: `Take the deploy back, or deploy once with "strict": false, and ${then}` }];
   }
@@ -187,7 +201,7 @@ function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch
   return [{ ...found, problem, fix: `Use a topic with "partitions": ${partitions}` }];
 }
 
-/** A held definition has handled nothing of its merged topic. If you take that deploy back, its input still has all those events. */
+/** A blocked stream has handled nothing of its merged topic. If you take that deploy back, its input still has all those events. */
 function isUnusedMerge(wanted: WantedPipeline | null, { topic, left }: EarlierPlace, merged: string): boolean {
   return wanted?.isDefined === true && topic === merged && left?.hasRead === false;
 }

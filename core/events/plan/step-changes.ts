@@ -32,7 +32,11 @@ export function stepChanges(before: readonly StepSummary[], after: readonly Step
   return {
     lines: [...lines('adds', added), ...lines('removes', removed), ...lines('changes', changed)],
     warnings: [
-      ...warnings(added, (step) => `begins empty. To give it the past, run ${commandFor(step, after)}`),
+      ...warnings(added, (step) =>
+        step.table === null
+          ? `begins empty. Unless it only leads to added tables, give it the past with ${commandFor(step, after)}`
+          : 'gets the past by a backfill that starts by itself',
+      ),
       ...warnings(removed, () => 'gets no more values, and emits nothing that it still holds'),
       ...warnings(
         changed,

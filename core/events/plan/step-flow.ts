@@ -49,6 +49,8 @@ export interface StepFlow {
   readonly types?: StepTypes;
   /** @internal For a definition, and for `dedupe`. */
   readonly ids?: IdFlow;
+  /** @internal For a definition. */
+  readonly undecidedFilters?: readonly UndecidedFilter[];
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;
   /** @internal For `merge`: the topics that it reads, each with the parts that become the key and the time. */
@@ -77,6 +79,13 @@ export interface IdFlow {
   readonly writes: readonly { readonly topic: string; readonly from: string; readonly suffixes: string }[];
   /** The topics in which it drops a repeated id. Null stands for the topic of its pipeline. */
   readonly dedupes: readonly (string | null)[];
+}
+
+/** A `filter` without `deletes` between a topic and a `keep`. If that topic is compacted, its events are the changes of rows. */
+export interface UndecidedFilter {
+  readonly topic: string;
+  /** For that case. It follows the pipeline's name, and says what to write. */
+  readonly refusal: string;
 }
 
 export type StepOutput = NonNullable<StepFlow['outputs']>[number];

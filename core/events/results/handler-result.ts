@@ -8,6 +8,7 @@
 import { clone } from '../../kit/clone.ts';
 import type { Dates } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
+import { checkOptionNames } from '../../kit/option-names.ts';
 import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
 import { parseEntryChanges } from '../entries/entries.ts';
@@ -24,6 +25,7 @@ import { RefusedError } from './failure.ts';
 import { type CalledDelivery, type RepliedResult, withBatchReplies, withReplies } from './reply.ts';
 
 const NOTHING: HandlerResult = Object.freeze({});
+const EMITTED_PARTS = ['topic', 'event', 'idFrom'];
 /** The runtime's own znodes: offsets, marks, checkpoints. A handler that wrote there would break their guarantees. */
 const RESERVED = /^\/threadkeeper(\/|$)/;
 
@@ -137,7 +139,7 @@ function effectsIn({ znodes, events }: Readonly<Record<string, unknown>>, origin
   const result: { znodes?: ZnodeEffect[]; events?: EmittedEvent[] } = {};
   if (znodes !== undefined) result.znodes = listOf(znodes, 'znodes').map(parseEffect);
   if (events === undefined) return result;
-  const parsed = listOf(events, 'events').map((one, index) => withJsonForms(parseEmitted(one, `events[${index}]`)));
+  const parsed = listOf(events, 'events').map(parseOwnEvent);
   const copies = clone(parsed);
   // The clone of a large event has lost its record.
   unpackRecords(copies, packRecords(parsed));
@@ -146,6 +148,13 @@ function effectsIn({ znodes, events }: Readonly<Record<string, unknown>>, origin
       ? copies
       : copies.map((one) => ({ ...one, event: withTraceOf(origin, one.event) }));
   return result;
+}
+
+function parseOwnEvent(value: unknown, index: number): EmittedEvent {
+  const at = `events[${index}]`;
+  const emitted = parseEmitted(value, at);
+  checkOptionNames(at, value, EMITTED_PARTS, () => 'Attributes, such as partitionkey, belong into event');
+  return withJsonForms(emitted);
 }
 
 function parseEffect(value: unknown, index: number): ZnodeEffect {

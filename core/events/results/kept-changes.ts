@@ -5,16 +5,21 @@ import { propertiesOf } from '../../kit/properties.ts';
 import type { StateView } from '../entries/state-view.ts';
 import { type KeptState, keptText, rankIn, wins } from '../state/kept-values.ts';
 import { parseState } from '../state/key-record.ts';
+import { withPartialField } from '../state/partial-mark.ts';
 import { type StateChange, unlessConflict } from '../state/set-state.ts';
 import type { Reply } from './reply.ts';
 
 export type KeptChange = (
   | { readonly type: 'value'; readonly text: string | null; readonly rankMs: number }
   | { readonly type: 'expiry' }
-  /** From a backfill. It wins whatever the ranks are. */
-  | { readonly type: 'replace'; readonly text: string | null }
+  /** Only if the value has one of these ranks, the result of an earlier window replaces it, or nothing does. It keeps no older value out. */
+  | { readonly type: 'removal'; readonly text: string | null; readonly fromMs: number; readonly rankMs: number }
+  /** From a backfill. It wins whatever the ranks are, and so does the note of its deletion. */
+  | { readonly type: 'replace'; readonly text: string | null; readonly deletedMs: number | null }
   /** Sets or deletes an entry of the key's history. */
   | { readonly type: 'window'; readonly name: string; readonly text: string | null }
+  /** Marks a window's result as partial: its entry in the history, and the key's value if that has this rank. */
+  | { readonly type: 'partial'; readonly name: string; readonly rankMs: number; readonly isResult?: true }
   | { readonly type: 'set'; readonly change: StateChange; readonly replyId: string }
 ) & {
   /** What the timeline shows as its cause. */
@@ -45,10 +50,26 @@ export const KEPT_VIEW: StateView = {
 export function effectOf(change: KeptChange, text: string | null, deletedMs: () => number | null): KeptEffect {
   if (change.type === 'set') return effectOfSet(change, text);
   if (change.type === 'window') return {};
+  if (change.type === 'partial')
+    return text !== null && rankIn(text) === change.rankMs ? markedIn(text, change.isResult) : {};
   if (change.type === 'expiry') return { text: null };
-  if (change.type === 'replace') return { text: change.text, deletedMs: null };
+  if (change.type === 'removal') {
+    const rankMs = text === null ? null : rankIn(text);
+    return rankMs !== null && change.fromMs <= rankMs && rankMs <= change.rankMs ? { text: change.text } : {};
+  }
+  if (change.type === 'replace') return { text: change.text, deletedMs: change.deletedMs };
   if (!wins(change.rankMs, text === null ? deletedMs() : rankIn(text))) return {};
   return change.text === null ? { text: null, deletedMs: change.rankMs } : { text: change.text };
+}
+
+/** Gives a key's record the mark `partial`. @param isResult  see `withPartialField` */
+export function markedIn(text: string, isResult = false): KeptEffect {
+  const { value, rankMs } = parseState(text) as KeptState;
+  try {
+    return { text: keptText({ value: withPartialField(value, isResult), rankMs, partial: true }) };
+  } catch {
+    return {}; // The record has no room for the mark. The dead letter still says what it lacks.
+  }
 }
 
 function effectOfSet({ change, replyId: id }: Extract<KeptChange, { type: 'set' }>, text: string | null): KeptEffect {
@@ -64,6 +85,6 @@ function effectOfSet({ change, replyId: id }: Extract<KeptChange, { type: 'set' 
 
 /** @throws RangeError if it is too large */
 export function textOfSet({ state = null, raw }: StateChange): string | null {
-  const { value = null, rankMs } = raw ? propertiesOf(state) : { value: state, rankMs: null };
-  return keptText({ value, rankMs: typeof rankMs === 'number' ? rankMs : null });
+  const { value = null, rankMs, partial } = propertiesOf(raw ? state : { value: state });
+  return keptText({ value, rankMs: typeof rankMs === 'number' ? rankMs : null, partial: partial === true });
 }

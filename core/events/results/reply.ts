@@ -109,7 +109,15 @@ export interface CalledDelivery extends Delivery {
   readonly repliesLater?: true;
 }
 
-/** The options of `request`. */
+/**
+ * The options of `request`.
+ *
+ * A request resolves with `undefined` if the handler returns no `reply`, or uses `handleBatch`. If operators split it,
+ * the first part that reaches the handler replies. It times out if its event is parked. At a stop, it rejects with
+ * `closed` unless it is handled within `stopTimeoutMs`, and on a durable topic its work continues after the next start.
+ *
+ * It waits behind your earlier publishes to its topic, and `timeoutMs` counts meanwhile.
+ */
 export interface RequestOptions {
   /** The pipeline that replies. Required if several pipelines handle the topic. */
   readonly pipeline?: string | undefined;
@@ -120,6 +128,10 @@ export interface RequestOptions {
   /**
    * With `reply`, a request that repeats the `source` and `id` of an earlier one with this option is not handled. It gets the
    * first one's reply, until an hour after that reply. Default: it is handled again, unless the topic has `dedupeMs`.
+   *
+   * Pass it from the first attempt on. A duplicate gets the first reply even if its data differs, and waits if that
+   * reply is still open. While the first request is unhandled, the topic stores the duplicate too, so consumers see
+   * both unless you set `dedupeMs`. If several processes share the pipeline, a duplicate needs the same key.
    */
   readonly onDuplicate?: 'reply' | undefined;
 }

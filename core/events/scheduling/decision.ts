@@ -3,7 +3,8 @@
  *
  *     decision/"<prefix>"/<id>             the decision, until all its runs have handled the command
  *     decided/<id>/count/<partition>       how many runs have acted. It is committed with their results
- *     decided/<id>/done/<partition>/<of>   where processes share the pipeline: this partition is finished
+ *     decided/<id>/bars/<partition>/<of>   where processes share the pipeline: the cancel of jobs is in force in this partition
+ *     decided/<id>/done/<partition>/<of>   likewise: this partition is finished
  *     decided/<id>/over                    all are finished, so a repeat of the call only gets the count
  */
 
@@ -25,6 +26,8 @@ export interface Decision extends DecidedSelection {
   readonly ends: Readonly<Record<string, number>>;
   /** The ids of the tasks that the deciding process was running. They count as running, also after a crash or a failed attempt. */
   readonly running: readonly string[];
+  /** Above that of each decision that was open then. A stored note may lack it. */
+  readonly order?: number;
 }
 
 /** A prefix may name a person. In this form, an erase of that key or prefix finds the note in the topic. */
@@ -40,8 +43,24 @@ export function progressNote(name: string, partition: number, nowMs: number, tex
   return { type: 'note', partition, name, text, expiresMs: Math.ceil(nowMs + KEEP_MS) } as const;
 }
 
-export function countNotesOf(id: string) {
-  return { from: progressNoteName(id, 'count/'), before: progressNoteName(id, 'count0'), limit: Infinity };
+export function progressNotesOf(id: string, what: 'count' | 'bars' | 'done') {
+  return { from: progressNoteName(id, `${what}/`), before: progressNoteName(id, `${what}0`), limit: Infinity };
+}
+
+/** The oldest first. */
+export function inOrder(decisions: readonly Decision[]): Decision[] {
+  return decisions.toSorted((a, b) => (a.order ?? 0) - (b.order ?? 0) || a.atMs - b.atMs);
+}
+
+/** Puts a decision's command among a key's unhandled events. @param commandAfter  returns null unless the run is selected */
+export function withCommand(
+  decision: Decision,
+  events: readonly Delivery[],
+  commandAfter: (earlier: readonly Delivery[]) => Delivery | null,
+): readonly Delivery[] {
+  const earlier = events.filter((one) => !isAfter(decision, one));
+  const command = commandAfter(earlier);
+  return command === null ? events : [...earlier, command, ...events.filter((one) => isAfter(decision, one))];
 }
 
 /** Why a topic can neither grow nor move during a decision: its offsets would no longer tell earlier runs from later ones. */
@@ -49,11 +68,11 @@ export function unfinishedText(pipeline: string): string {
   return `pipeline ${pipeline} has not finished the cancel or retry of a selection. Let it run until it has, and try again`;
 }
 
-/** Keeps the names of the open decisions while you read a state topic. */
-export function trackDecision(open: Set<string>, record: StoreRecord | null): void {
+/** Keeps the notes of the open decisions by name, while you read a state topic. */
+export function trackDecision(open: Map<string, string>, record: StoreRecord | null): void {
   if (record?.type !== 'note' || !record.name.startsWith(DECISION_NOTES.from)) return;
   if (record.text === null) open.delete(record.name);
-  else open.add(record.name);
+  else open.set(record.name, record.text);
 }
 
 /** Whether the key's tasks wait until the decision has reached the key. */
@@ -61,7 +80,7 @@ export function barsTasksOf({ command, prefix, where }: DecisionRequest, key: st
   return command === 'cancel' && key.startsWith(prefix) && where.some(({ status }) => status === 'running');
 }
 
-export function isAfter({ ends }: Decision, { partition, offset }: Delivery): boolean {
+export function isAfter({ ends }: Decision, { partition, offset }: Pick<Delivery, 'partition' | 'offset'>): boolean {
   return offset >= (ends[partition] ?? 0);
 }
 

@@ -1,5 +1,6 @@
 /** Records which poison events are parked, and which partitions they stop. The scheduler blocks and frees their queues. */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import type { DeadLetter } from '../contracts.ts';
 import type { Backlog } from './fair/backlog.ts';
 import { type KeyQueue, queueOf } from './key-queue.ts';
@@ -27,6 +28,8 @@ export interface ParkedSelection {
   /** Null matches events without a key. */
   readonly key?: string | null;
   readonly partition?: number;
+  /** The event's id. */
+  readonly id?: string;
 }
 
 export class ParkedEvents {
@@ -48,10 +51,12 @@ export class ParkedEvents {
     });
   }
 
-  select({ key, partition }: ParkedSelection): { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
+  select({ key, partition, id }: ParkedSelection): { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
     return Array.from(this.poisons, ([event, { letter }]) => ({ event, letter })).filter(
-      ({ event }) =>
-        (key === undefined || queueOf(event).key === key) && (partition ?? event.partition) === event.partition,
+      ({ event, letter }) =>
+        (key === undefined || queueOf(event).key === key) &&
+        (partition ?? event.partition) === event.partition &&
+        (id === undefined || propertiesOf(letter.event).id === id),
     );
   }
 

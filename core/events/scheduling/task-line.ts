@@ -14,6 +14,8 @@ const OPEN_KEYS_USUAL = 256;
 const OPEN_KEYS_MAX = 4096;
 /** After it has passed over so many tasks, the event loop gets a turn. */
 const PASSES_MAX = 1000;
+/** After every position. */
+const END = '\uffff';
 
 export interface TaskSearch {
   firstIn(range: number, from: string, limiter: string | undefined): ReadyEntry | null;
@@ -50,6 +52,11 @@ export class TaskLine {
   /** Reads the range from its start. */
   follow(range: number): void {
     this.#cursors.set(range, { from: '', first: undefined });
+  }
+
+  /** Passes over all tasks that are ready now, without opening their keys. */
+  skipAll(): void {
+    for (const range of this.#cursors.keys()) this.#cursors.set(range, { from: END, first: null });
   }
 
   open(key: string): void {
@@ -109,6 +116,10 @@ export class LimiterLines {
     const line = this.#lines.get(limiter) ?? new TaskLine(limiter);
     this.#lines.set(limiter, line);
     return line;
+  }
+
+  skipAll(): void {
+    for (const line of this.#lines.values()) line.skipAll();
   }
 
   open(key: string): void {

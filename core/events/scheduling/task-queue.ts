@@ -94,6 +94,11 @@ export class TaskQueue {
     for (const key of this.#busy.keys()) this.#lines.open(key);
   }
 
+  /** None of the stored tasks may start, until `onReady` names it or you call `reset`. Tenants' lanes find that out by searching. */
+  skipStored(): void {
+    this.#lines.skipAll();
+  }
+
   /** The task may have become ready. */
   onReady(task: ReadyEntry): void {
     const line = (this.fair ?? this.#lines).lineFor(task);

@@ -138,5 +138,6 @@ function verdictOn(task: StoredTask, end: CallOutcome, circumstances: Circumstan
   const { attempt, atMs, outage } = next;
   const isWaiting = attempt > 1 && !next.isCounted;
   if (isWaiting || task.isWaiting) Object.assign(progress, { isWaiting });
-  return { progress: { ...progress, attempt, dueMs: Math.ceil(atMs), outage: outage ?? undefined }, retry: next };
+  const wait = { failedMs: Math.floor(nowMs), dueMs: Math.ceil(atMs), outage: outage ?? undefined };
+  return { progress: { ...progress, attempt, ...wait }, retry: next };
 }

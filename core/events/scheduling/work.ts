@@ -1,6 +1,11 @@
 /** One count of a pipeline's events and tasks, which `status`, the page and the metrics share. */
 
-/** What waits, runs and has failed: events and tasks alike, on disk or in memory. */
+/**
+ * What waits, runs and has failed: events and tasks alike, on disk or in memory.
+ *
+ * It covers all processes. Timers count only once they are due. What a `merge` has left in its inputs is waiting work too, except
+ * after a drain.
+ */
 export interface WorkStatus {
   /** What is due, and is neither running nor committed. Events that are not read yet are estimated. */
   readonly waiting: number;

@@ -1,7 +1,7 @@
 /**
  * What `keep` stores in its pipeline's store of keys, and the rule that says which value wins.
  *
- *     key record   <stored key>            its state is { value, rankMs }
+ *     key record   <stored key>            its state is { value, rankMs }, and may have a mark (partial-mark.ts)
  *     note         d/<JSON stored key>/    the rank of the key's last deletion, for a day
  *     note         f/<JSON stored key>/…   a change that another process has forwarded to the key's home
  *     note         e/<JSON stored key>/…   the key's entries are its results of each window
@@ -14,6 +14,7 @@ import { isoTime } from '../../kit/iso-time.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { KeyRange } from '../store/ordered-store.ts';
 import { KEY_RECORD_MAX, keyRecordText } from './key-record.ts';
+import { PARTIAL_LABELS } from './partial-mark.ts';
 import { KEY_NOTE_KINDS, keyInNoteName, keyNoteRange, type StoreRecord } from './record-format.ts';
 
 /** For so long, a deletion keeps older values out. */
@@ -54,6 +55,8 @@ export interface HistoryChange {
   /** The one that gets the value. */
   readonly window: string | null;
   readonly drops: readonly string[];
+  /** Its stored result becomes partial, in the history and as the key's value. */
+  readonly marks?: { readonly name: string; readonly rankMs: number };
 }
 
 /** What a step gives to the store. */
@@ -66,12 +69,19 @@ export interface KeptValue {
   /** Set for an object that is costly to read, and may change until it is read: at least the length of its JSON. */
   readonly charsMax?: number | undefined;
   readonly rankMs: number;
-  /** The label of a window's partial result (notices/kept-partial.ts). */
-  readonly partial?: string | undefined;
+  /** Set for the *removal* of a window's result. It deletes the key only if the stored rank is from this to `rankMs`. */
+  readonly fromMs?: number;
+  /** Of a removal: what the key then gets instead. */
+  readonly earlier?: EarlierValue | undefined;
+  /** Whether it may lack events. */
+  readonly partial?: boolean;
   readonly history?: HistoryChange | undefined;
   /** For a dead letter, whose redrive continues at its step, and for the timeline. */
   toEvent(): CloudEvent;
 }
+
+/** The result of an earlier window. */
+export interface EarlierValue extends Pick<KeptValue, 'value' | 'rankMs' | 'partial'> {}
 
 interface TableSearch {
   keys(range: KeyRange & { readonly limit: number }): readonly { readonly key: string }[];
@@ -112,7 +122,7 @@ export function tableLeadsIn(records: TableSearch): ReadonlySet<string> {
   ];
   const leads = new Set<string>();
   for (const first of firstFrom)
-    for (let from = TABLE_LEAD; ; ) {
+    for (let from = TABLE_LEAD; ;) {
       const lead = LEAD_AND_TABLE.exec(first(from) ?? '')?.[0];
       if (lead === undefined) break;
       leads.add(lead);
@@ -123,8 +133,10 @@ export function tableLeadsIn(records: TableSearch): ReadonlySet<string> {
 
 /** The text of a key record. Null deletes it. @throws RangeError if it is too large */
 export function keptText({ value, rankMs, partial }: KeptState & Pick<KeptValue, 'partial'>): string | null {
-  const labels = partial === undefined ? undefined : { partial };
-  return value === null ? null : keyRecordText({ state: { value, rankMs }, timers: [], dead: [], labels });
+  if (value === null) return null;
+  if (partial !== true) return keyRecordText({ state: { value, rankMs }, timers: [], dead: [] });
+  // An export has only the state.
+  return keyRecordText({ state: { value, rankMs, partial }, timers: [], dead: [], labels: PARTIAL_LABELS });
 }
 
 /** At least the length of the JSON of a number, a boolean or null. It is tight for counters, so that a list of them is not encoded for each event. */

@@ -24,6 +24,7 @@
 
 import { addDelayedKeys } from '../../compat/old-records.ts';
 import { invariant } from '../../kit/assert.ts';
+import { TransientMap } from '../../kit/transient-map.ts';
 import { type KeyFilter, LabelIndex } from '../labels/label-index.ts';
 import { DELAYED_LABEL, type LabelFilter, type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
 import { firstKeys, type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
@@ -56,6 +57,7 @@ import {
 
 /** What an entry costs beside its characters. */
 const ENTRY_BYTES = 160;
+const READ_TASKS = { max: 256, dataCharsMax: 1024 };
 const PAGE = 1000;
 const TIME_DIGITS = 15;
 
@@ -127,6 +129,8 @@ export class KeyStore {
   readonly #noteCounts: StoredCounts;
   /** By the first character of their names: whether it may have such notes. */
   readonly #noteKinds = new Map<string, boolean>();
+  /** A stored task is read for its start, for its end and for its removal. So the latest stay parsed, by ref. */
+  readonly #readTasks = new TransientMap<string, StoredTask>();
   /** Null: the store has to be searched. */
   #hasTasks: boolean | null = null;
 
@@ -138,18 +142,18 @@ export class KeyStore {
     this.backlog = new BacklogIndex(store, (key) => this.#listTimer(this.#home(key)));
     const runs = {
       key: (key: string) => this.key(key),
-      tasksOf: (key: string) => this.#tasksOf(key),
+      tasksOf: (key: string) => this.tasksOf(key),
       openKeys: (range: KeyRange) => this.labels.candidates({ status: 'running' }, range),
     };
     this.phases = new PhaseIndex(store, runs, standingOf);
     this.counts = counts;
   }
 
-  /** Gives the store what the indexes have gathered in memory. Call it before each save. */
-  flush(): void {
-    this.#noteCounts.flush();
-    this.labels.flush();
-    this.phases.flush();
+  /** Gives the store what the indexes have gathered in memory. Call it before each save. @param keys  for each index. Default: all */
+  flush(keys = Infinity): void {
+    this.#noteCounts.flush(keys);
+    this.labels.flush(keys);
+    this.phases.flush(keys);
     this.tasks.flush();
   }
 
@@ -254,7 +258,7 @@ export class KeyStore {
       limit: 1,
     });
     const keys = new Set<string>();
-    for (let [name] = this.#store.keys(range); name !== undefined && keys.size < limit; ) {
+    for (let [name] = this.#store.keys(range); name !== undefined && keys.size < limit;) {
       const [keyEnd, homeEnd] = [name.lastIndexOf('"') + 1, name.lastIndexOf('/')];
       if (isOwn(Number(name.slice(keyEnd, homeEnd).replace('/', '')))) keys.add(JSON.parse(name.slice(1, keyEnd)));
       [name] = this.#store.keys({ ...range, from: `${name.slice(0, homeEnd)}0` });
@@ -266,7 +270,7 @@ export class KeyStore {
   delayedOf(key: string | null, matches: (entry: WaitingEntry) => boolean = () => true): WaitingEntry[] {
     const prefix = `x${JSON.stringify(key)}`;
     const found: WaitingEntry[] = [];
-    for (let from = prefix; ; ) {
+    for (let from = prefix; ;) {
       const names = this.#store.keys({ ...rangeOf(prefix), from, limit: PAGE });
       for (const name of names) {
         const [partition = '', id = ''] = name.slice(prefix.length).split('/');
@@ -339,10 +343,19 @@ export class KeyStore {
   }
 
   task(ref: string): StoredTask | null {
-    return this.tasks.recent(ref) ?? taskIn(this.note(ref));
+    const known = this.#knownTask(ref);
+    if (known !== undefined) return known;
+    const task = taskIn(this.note(ref));
+    if (this.#readTasks.size >= READ_TASKS.max) this.#readTasks.clear();
+    if (task !== null && task.data.length <= READ_TASKS.dataCharsMax) this.#readTasks.set(ref, task);
+    return task;
   }
 
-  #tasksOf(key: string): StoredTask[] {
+  #knownTask(ref: string): StoredTask | undefined {
+    return this.tasks.recent(ref) ?? this.#readTasks.get(ref);
+  }
+
+  tasksOf(key: string): StoredTask[] {
     return this.noteNames({ ...keyNoteRange('j', key), limit: Infinity }).flatMap((ref) => this.task(ref) ?? []);
   }
 
@@ -490,6 +503,7 @@ export class KeyStore {
       if (before?.expiresMs === NEVER) this.#countLasting(before, -1);
       else if (before !== null) this.#removeExpiry(before);
       this.#store.set(`n${name}`, value);
+      this.#readTasks.delete(name);
     }
     this.#countsOf(partition);
     if (name.startsWith('d/')) this.#store.set(`d${keyInNoteName(name)}`, text === null ? null : '');
@@ -501,7 +515,7 @@ export class KeyStore {
   #countLasting(note: NoteChange, sign: 1 | -1): void {
     const { partition, name, text } = note;
     this.#countsOf(partition).bytes += sign * keyBytes(name, text);
-    const task = isTaskNote(name) ? (this.tasks.recent(name) ?? taskIn(note)) : null;
+    const task = isTaskNote(name) ? (this.#knownTask(name) ?? taskIn(note)) : null;
     if (task !== null) this.phases.onChange(task.key);
     if (task !== null) this.#hasTasks = sign > 0 ? true : null;
     if (task !== null) this.tasks[sign > 0 ? 'add' : 'remove'](task);

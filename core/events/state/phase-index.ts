@@ -20,6 +20,7 @@ import type { StoredTask } from '../tasks/task-record.ts';
 import { type KeyRecord, labelsTextOf, parseKeyRecord, TIME_MAX_MS } from './key-record.ts';
 
 const CHANGED_MAX = 256;
+const WRITTEN_AT_ONCE = 16;
 const STEP_KEYS = 64;
 const OPEN_LABEL = '"status":"running"';
 
@@ -49,6 +50,8 @@ interface Records {
 }
 
 export class PhaseIndex {
+  /** Called when time has moved a run between `delayed` and `ready`. */
+  onMoved: ((key: string) => void) | null = null;
   readonly #store: OrderedStore;
   readonly #records: Records;
   readonly #counts: StoredCounts;
@@ -86,7 +89,7 @@ export class PhaseIndex {
 
   onChange(key: string): void {
     if (this.#rule === undefined && this.#repair === null) return;
-    if (this.#changed.add(key).size > CHANGED_MAX) this.flush(STEP_KEYS);
+    if (this.#changed.add(key).size > CHANGED_MAX) this.flush(WRITTEN_AT_ONCE);
   }
 
   /** @param count  of the keys that have changed first. Default: all */
@@ -123,6 +126,11 @@ export class PhaseIndex {
   groupOf(key: string): PhaseGroup | null {
     const entry = this.#entryOf(key);
     return entry && this.#groupFor(key, entry);
+  }
+
+  /** Whether a `ready` or `delayed` run was still delayed at this wall time, if its records have not changed since. */
+  wasDelayedAt(key: string, wallMs: number): boolean {
+    return Number(this.#entryOf(key)?.[0]) > wallMs;
   }
 
   countOf(group: PhaseGroup): number {
@@ -200,6 +208,7 @@ export class PhaseIndex {
       this.#listInGroup(key, entry, -1);
       this.#store.set('Pp', reverse ? position : `${position}\0`);
       this.#listInGroup(key, entry, 1);
+      this.onMoved?.(key);
     }
     this.#counts.flush();
     return positions.length < STEP_KEYS;

@@ -33,6 +33,7 @@ import { fullDeliveryOf, isShort, shortDeliveryOf } from './short-delivery.ts';
 const WAITING = 'threadkeeper.waiting';
 const KEY = 'threadkeeper.key';
 const NOTE = 'threadkeeper.note';
+const EVENT_TYPES = { waiting: WAITING, key: KEY, note: NOTE } as const;
 const ZERO = 0x30;
 
 /** `as` of a delayed event. Those in the queue of their key are stored with the number of their attempt. */
@@ -245,17 +246,18 @@ export function usualKeyIn(text: string): string | undefined {
 }
 
 export function storeEvent(record: StoreRecord, id: string): EventInit {
-  const [type, partitionkey] = typeAndKeyOf(record);
+  const type = EVENT_TYPES[record.type];
+  const partitionkey = topicKeyOf(record);
   const text = record.type === 'note' && record.text !== null ? `${record.expiresMs}:${record.text}` : record.text;
   return text === null
     ? { id, type, partitionkey }
     : { id, type, partitionkey, datacontenttype: 'text/plain', data: text };
 }
 
-function typeAndKeyOf(record: StoreRecord): readonly [type: string, key: string] {
+function topicKeyOf(record: StoreRecord): string {
   const { partition } = record;
-  if (record.type === 'note') return [NOTE, `n/${partition}/${record.name}`];
-  return record.type === 'waiting' ? [WAITING, `w/${partition}/${record.id}`] : [KEY, `k/${partition}/${record.key}`];
+  if (record.type === 'note') return `n/${partition}/${record.name}`;
+  return record.type === 'waiting' ? `w/${partition}/${record.id}` : `k/${partition}/${record.key}`;
 }
 
 /** Null for any other event, such as a change of an operator's state. */

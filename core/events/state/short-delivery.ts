@@ -18,6 +18,8 @@ export type ShortDelivery = readonly [
   type: string,
   /** The event's other attributes, and its data. */
   rest: Record<string, unknown> | null,
+  /** Set if its `filledtime` is its `time`. */
+  isFilled?: 1,
 ];
 
 /** Null if the list cannot hold all of it, or if it does not come from a topic. */
@@ -27,14 +29,16 @@ export function shortDeliveryOf(delivery: Delivery): ShortDelivery | null {
   if (key !== partitionkey || offset < 0 || topicId === undefined || timeMs === undefined || time === undefined)
     return null;
   if ('replyId' in delivery || !hasUsualFields(delivery)) return null;
+  const isFilled = event.filledtime === time;
   let rest: Record<string, unknown> | null = null;
   for (const name in event) {
     if (name === 'id' || name === 'source' || name === 'time' || name === 'type' || name === 'partitionkey') continue;
-    if (name === 'specversion') continue;
+    if (name === 'specversion' || (name === 'filledtime' && isFilled)) continue;
     rest ??= {};
     rest[name] = event[name];
   }
-  return [key, offset, partition, topic, topicId, timeMs, id, source, time, type, rest];
+  const short = [key, offset, partition, topic, topicId, timeMs, id, source, time, type, rest] as const;
+  return isFilled ? [...short, 1] : short;
 }
 
 /** Whether it has only the fields of a plain event or request. Each compact form must hold or refuse all of them. */
@@ -51,7 +55,16 @@ export function isShort(stored: Delivery | ShortDelivery): stored is ShortDelive
 }
 
 export function fullDeliveryOf(short: ShortDelivery): Delivery {
-  const [key, offset, partition, topic, topicId, timeMs, id, source, time, type, rest] = short;
-  const event = { specversion: '1.0', id, source, time, type, partitionkey: key, ...rest } as const;
+  const [key, offset, partition, topic, topicId, timeMs, id, source, time, type, rest, isFilled] = short;
+  const event = {
+    specversion: '1.0',
+    id,
+    source,
+    time,
+    type,
+    partitionkey: key,
+    ...rest,
+    ...(isFilled && { filledtime: time }),
+  } as const;
   return { topic, partition, offset, key, event, timeMs, topicId };
 }

@@ -12,6 +12,8 @@ export interface KeyEntry<State = unknown> {
   readonly timers: readonly KeyTimer[];
   /** Absent if it has none. */
   readonly labels?: Labels;
+  /** Only for a value of `keep` that may lack events. A backfill makes it whole. */
+  readonly partial?: true;
   /** Only with `raw`, and only if the key has entries. */
   readonly hasEntries?: true;
   /** Only with `raw`, and only if the key has tasks. */
@@ -20,14 +22,21 @@ export interface KeyEntry<State = unknown> {
   readonly raw?: true;
 }
 
-/** Selects the keys that `states` lists. */
-export interface StatesOptions {
+/** Selects the keys that `states` lists, and their order. `Field` has the names that `orderBy` may have. */
+export interface StatesOptions<Field extends string = never> {
   /** Only keys that start with this string. */
   readonly prefix?: string | undefined;
-  /** Only keys that come after this key. */
+  /** Only keys that come after this key. With `orderBy`, its present state gives its place. */
   readonly after?: string | undefined;
   /** Default: all keys. */
   readonly limit?: number | undefined;
+  /**
+   * Sorts by a field of the state, such as `'total.cents'`, or with `true` by the state itself. Numbers sort before strings. Keys without
+   * the field come last, and ties go by key, also with `reverse`. It reads all keys once for each 1000 that it lists. Default: by key.
+   */
+  readonly orderBy?: Field | true | undefined;
+  /** Begins with the largest value, or without `orderBy` with the last key. Default false. */
+  readonly reverse?: boolean | undefined;
   /** Only keys that have all these labels. `true` matches any value. */
   readonly where?: LabelFilter | undefined;
   /** Lists states as they are stored, without the handler's `view`. Default false. */
@@ -50,7 +59,8 @@ export interface PageRequest {
   readonly limit: number;
 }
 
-export type StatePageRequest = PageRequest & Pick<StatesOptions, 'where' | 'raw' | 'query'>;
+export type StatePageRequest = PageRequest &
+  Pick<StatesOptions<string>, 'where' | 'raw' | 'query' | 'orderBy' | 'reverse'>;
 
 export interface StatePage<State = unknown> {
   /** May have fewer entries than requested, even if more follow. */
@@ -60,6 +70,8 @@ export interface StatePage<State = unknown> {
 }
 
 export const PAGE_KEYS_MAX = 1000;
+/** A page ends after so many characters, so that it fits into one response. */
+export const PAGE_CHARS_MAX = 1 << 19;
 /** A page of keys has its last key twice, and must fit into one response even if each character needs an escape. */
 const KEY_CHARS_MAX = 65_536;
 

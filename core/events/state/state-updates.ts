@@ -12,6 +12,8 @@ export interface StateUpdate<State = unknown> {
   readonly key: string;
   /** Undefined if the key is deleted or erased, or no longer matches. */
   readonly state: State | undefined;
+  /** Only for a value of `keep` that may lack events. The key is emitted again when that ends. */
+  readonly partial?: true;
 }
 
 /** The options of `states$`. */
@@ -26,7 +28,7 @@ export interface StateUpdatesOptions {
 
 export type StatesItem =
   | { readonly type: 'listing' }
-  | { readonly type: 'state'; readonly key: string; readonly state: unknown; readonly digest: string }
+  | (StateUpdate & { readonly type: 'state'; readonly digest: string })
   | { readonly type: 'gone'; readonly key: string }
   | { readonly type: 'listed' };
 
@@ -46,7 +48,7 @@ export class KnownStates {
         this.#unconfirmed.delete(item.key);
         if (this.#digests.get(item.key) === item.digest) return [];
         this.#digests.set(item.key, item.digest);
-        return [{ key: item.key, state: item.state }];
+        return [{ key: item.key, state: item.state, ...(item.partial && { partial: true }) }];
       case 'gone':
         return this.#remove(item.key);
       case 'listed':

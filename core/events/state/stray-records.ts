@@ -115,7 +115,7 @@ function* pages<One>(
   pageAfter: (after: string | null) => readonly One[],
   nameOf: (one: One) => string,
 ): Generator<One> {
-  for (let after: string | null = null; ; ) {
+  for (let after: string | null = null; ;) {
     const page = pageAfter(after);
     const last = page.at(-1);
     if (last === undefined) return;

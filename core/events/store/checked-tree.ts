@@ -58,6 +58,7 @@ const BRANCH_ENTRIES = 64;
 const PAGE_KEY_CHARS = 8192;
 const PREFIX_CHARS_MIN = 8;
 const INLINE_CHARS = 24;
+const LEAF_SLOTS = 64;
 /** Estimates of the overhead in V8. A character counts as one byte, so text outside Latin-1 takes up to twice its share. */
 const ENTRY_BYTES = 64;
 const PAGE_BYTES = 256;
@@ -100,6 +101,16 @@ function hasRoom(leaf: Page, key: string): boolean {
   return leaf.keys.length < LEAF_ENTRIES && key.length <= PAGE_KEY_CHARS / LEAF_ENTRIES;
 }
 
+/** Tells most indexes apart by a few characters of their prefixes. Two that share a slot only lose time. */
+function slotOf(key: string): number {
+  return (key.charCodeAt(0) + 7 * key.charCodeAt(1) + 29 * key.charCodeAt(5)) & (LEAF_SLOTS - 1);
+}
+
+/** Only a changed leaf is surely still in the tree, unless it is empty. The cache may have dropped any other, and read it again. */
+function isInChangedLeaf(key: string, { isChanged, keys }: Page): boolean {
+  return isChanged && keys.length > 0 && key >= (keys[0] as string) && key <= (keys[keys.length - 1] as string);
+}
+
 function isOverfull({ isLeaf, keys }: Page): boolean {
   if (keys.length > (isLeaf ? LEAF_ENTRIES : BRANCH_ENTRIES)) return true;
   let chars = 0;
@@ -119,10 +130,15 @@ function insertEntry({ keys, refs, sums }: Page, index: number, key: string, ref
   sums[index] = null;
 }
 
-function removeEntry(page: Page, index: number): void {
-  page.keys.splice(index, 1);
-  page.refs.splice(index, 1);
-  page.sums.splice(index, 1);
+function removeEntry({ keys, refs, sums }: Page, index: number): void {
+  for (let at = index + 1; at < keys.length; at += 1) {
+    keys[at - 1] = keys[at] as string;
+    refs[at - 1] = refs[at] as number | string;
+    sums[at - 1] = sums[at] as number | null;
+  }
+  keys.pop();
+  refs.pop();
+  sums.pop();
 }
 
 /** A page on the way from the root to a key, and the entry that leads on. */
@@ -144,6 +160,8 @@ export class CheckedTree {
   readonly #changedPages = new Map<number, Page>();
   /** Their keys are in changed leaves already, so another `set` only replaces the value here. */
   readonly #changedValues = new Map<string, string>();
+  /** By `slotOf`. A backlog works through a dozen indexes side by side, each in order, so most keys are in their index's last leaf. */
+  readonly #lastLeaves = Array<Page | undefined>(LEAF_SLOTS).fill(undefined);
   #records: RecordChanges = new Map();
   #nextId: number;
   /** No save has a record from this id on. */
@@ -227,6 +245,7 @@ export class CheckedTree {
     records.set(HEAD, formatHead({ mark, root: [this.#rootId, this.#rootSum as number], nextId: this.#nextId }));
     this.#firstUnsavedId = this.#nextId;
     this.#records = new Map();
+    this.#lastLeaves.fill(undefined);
     this.changedBytes = 0;
     this.#replacingBytes = 0;
     return records;
@@ -295,8 +314,12 @@ export class CheckedTree {
   }
 
   #leafOf(key: string): Page {
+    const slot = slotOf(key);
+    const last = this.#lastLeaves[slot];
+    if (last !== undefined && isInChangedLeaf(key, last)) return last;
     let page = this.#page(this.#rootId, this.#rootSum);
     while (!page.isLeaf) page = this.#child(page, partOf(page.keys, key));
+    if (page.isChanged) this.#lastLeaves[slot] = page;
     return page;
   }
 
@@ -347,16 +370,20 @@ export class CheckedTree {
 
   /** Gives the key an entry that the next save fills. */
   #open(key: string, value: string): void {
-    const path = this.#pathTo(key);
-    const { page: leaf, index } = path;
-    this.#markChanged(path);
-    if (leaf.keys[index] === key) {
+    const found = this.#leafOf(key);
+    const index = lowerBound(found.keys, key);
+    const isThere = found.keys[index] === key;
+    const path = found.isChanged && (isThere || hasRoom(found, key)) ? null : this.#pathTo(key);
+    const leaf = path?.page ?? found;
+    if (path !== null) this.#markChanged(path);
+    if (isThere) {
       leaf.sums[index] = null;
       this.#replacingBytes += entryBytes(key, value);
       return;
     }
     insertEntry(leaf, index, key, '');
-    this.#split(path, key);
+    if (path === null) leaf.insertedAt = index;
+    else this.#split(path, key);
   }
 
   #split(path: Step, added: string): void {
@@ -378,13 +405,16 @@ export class CheckedTree {
 
   /** Pages are never merged, only dropped when they are empty. */
   #remove(key: string): void {
-    const path = this.#pathTo(key);
-    const { page: leaf, index } = path;
+    const leaf = this.#leafOf(key);
+    const index = lowerBound(leaf.keys, key);
     if (leaf.keys[index] !== key) return;
-    this.#markChanged(path);
-    this.#dropValue(leaf, index);
+    // As in `add`, most keys need no path.
+    const path = leaf.isChanged && leaf.keys.length > 1 ? null : this.#pathTo(key);
+    if (path !== null) this.#markChanged(path);
+    this.#dropValue(path?.page ?? leaf, index);
     this.#changedValues.delete(key);
     this.#values.delete(key);
+    if (path === null) return removeEntry(leaf, index);
     for (let step: Step | null = path; step !== null; step = step.parent) {
       removeEntry(step.page, step.index);
       if (step.page.keys.length > 0) return;
@@ -443,7 +473,7 @@ export class CheckedTree {
     }
     const ref = leaf.refs[index];
     const id = typeof ref === 'number' ? ref : this.#nextId++;
-    const text = value.isWellFormed() && !value.startsWith(ESCAPE) ? value : ESCAPE + JSON.stringify(value);
+    const text = value.isWellFormed() && value[0] !== ESCAPE ? value : ESCAPE + JSON.stringify(value);
     leaf.refs[index] = id;
     this.#records.set(id, text);
     return checksum(text);

@@ -43,7 +43,8 @@ export interface OrderedStore {
 
 /** The keys with a prefix whose rest is in the range, without that prefix. */
 export function namesIn(store: OrderedStore, prefix: string, range: KeyRange): string[] {
-  const names = store.keys({ ...range, from: prefix + range.from, before: prefix + range.before });
+  const { from, before, limit, reverse = false } = range;
+  const names = store.keys({ from: prefix + from, before: prefix + before, limit, reverse });
   return names.map((name) => name.slice(prefix.length));
 }
 
@@ -107,27 +108,36 @@ export function partOf(lowestKeys: readonly string[], key: string): number {
   return lowestKeys[index] === key ? index : index - 1;
 }
 
-/** Visits the indexes from `start` to before `end` in the range's direction, until `found` has reached its limit. */
-function scan(range: KeyRange, found: string[], start: number, end: number, visit: (index: number) => void): void {
-  for (let step = 0; step < end - start && found.length < range.limit; step++) {
-    visit(range.reverse === true ? end - 1 - step : start + step);
+/** Adds the sorted keys that are in the range to `found`, until that has reached the range's limit. */
+export function scanKeys(keys: readonly string[], range: KeyRange, found: string[]): void {
+  const { from, before, limit, reverse } = range;
+  const step = reverse === true ? -1 : 1;
+  let at = reverse === true ? lowerBound(keys, before) - 1 : lowerBound(keys, from);
+  for (; at >= 0 && at < keys.length && found.length < limit; at += step) {
+    const key = keys[at] as string;
+    if (reverse === true ? key < from : key >= before) return;
+    found.push(key);
   }
 }
 
-/** Adds the sorted keys that are in the range to `found`. */
-export function scanKeys(keys: readonly string[], range: KeyRange, found: string[]): void {
-  const add = (index: number): number => found.push(keys[index] as string);
-  scan(range, found, lowerBound(keys, range.from), lowerBound(keys, range.before), add);
-}
-
-/** Visits the parts that may have keys in the range. */
+/** Visits the parts that may have keys in the range. Most ranges lie in one part, so only the first is searched for. */
 export function scanParts(
   lowestKeys: readonly string[],
-  range: KeyRange,
+  { from, before, limit, reverse }: KeyRange,
   found: string[],
   visit: (index: number) => void,
 ): void {
-  scan(range, found, partOf(lowestKeys, range.from), lowerBound(lowestKeys, range.before, 1), visit);
+  if (reverse === true) {
+    for (let at = lowerBound(lowestKeys, before, 1) - 1; at >= 0 && found.length < limit; at -= 1) {
+      visit(at);
+      if ((lowestKeys[at] as string) <= from) return;
+    }
+    return;
+  }
+  for (let at = partOf(lowestKeys, from); at < lowestKeys.length && found.length < limit; at += 1) {
+    if (at > 0 && (lowestKeys[at] as string) >= before) return;
+    visit(at);
+  }
 }
 
 const CHUNK_KEYS = 512;

@@ -136,7 +136,9 @@ export class StoreCache<Key, Value> implements BudgetedCache {
   }
 
   delete(key: Key): void {
-    this.#budget.charge(this, -this.#forget(key));
+    const freed = this.#forget(key);
+    if (freed === 0) return;
+    this.#budget.charge(this, -freed);
     this.#young.delete(key);
   }
 
@@ -156,7 +158,7 @@ export class StoreCache<Key, Value> implements BudgetedCache {
   #forget(key: Key): number {
     const young = this.#young.get(key);
     if (young !== undefined) return this.#bytesOf(key, young);
-    this.#old.delete(key);
+    if (this.#old.size > 0) this.#old.delete(key);
     return 0;
   }
 }

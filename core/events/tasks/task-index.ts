@@ -130,7 +130,7 @@ export class TaskIndex {
   /** A partition's first ready task that is not busy, for each limiter and priority. */
   *nextIn(home: number, isBusy: (ref: string) => boolean): Generator<ReadyEntry> {
     for (const limiter of [undefined, ...this.limitersIn(home)]) {
-      for (let next = this.firstReady(home, '', limiter); next !== null; ) {
+      for (let next = this.firstReady(home, '', limiter); next !== null;) {
         const isWaiting = !isBusy(next.ref);
         if (isWaiting) yield next;
         next = this.firstReady(home, isWaiting ? String(laneOf(next).priority + 1) : `${next.at}\0`, limiter);

@@ -88,6 +88,8 @@ export interface TaskProgress extends AttemptSettings {
   readonly attempt: number;
   /** In wall time: when its backoff ends, or 0. After its end: when that was. */
   readonly dueMs: number;
+  /** In wall time: when its last backoff or wait began. Data formats before 19 lack it. */
+  readonly failedMs?: number;
   /** After its first attempt: its last call has used none, so `dueMs` ends a wait, and not a backoff. */
   readonly isWaiting?: boolean;
   /** In wall time: until when an aborted call of an earlier handler may still run. */
@@ -158,6 +160,8 @@ export interface EndedTask<Task = Pick<StoredTask, 'id' | 'name' | 'key' | 'atte
 
 const FIRST_NUMBER = orderText(0);
 const REF = /^j\/("(?:[^"\\]|\\.)*")\/(".*")\/\w+$/s;
+/** Its names have nothing escaped, so they need no parsing. */
+const PLAIN_REF = /^j\/"([^"\\]*)"\/"([^"\\]*)"\/\w+$/;
 
 export function isTaskNote(name: string): boolean {
   return name.startsWith('j/');
@@ -197,6 +201,8 @@ export function rebalanceNoteName(home: number, load: string): string {
 }
 
 export function namesIn(ref: string): { readonly key: string; readonly name: string } {
+  const plain = PLAIN_REF.exec(ref);
+  if (plain !== null) return { key: plain[1] ?? '', name: plain[2] ?? '' };
   const [, key = '""', name = '""'] = REF.exec(ref) ?? [];
   return { key: JSON.parse(key), name: JSON.parse(name) };
 }

@@ -48,9 +48,15 @@ export interface TimelineEvent {
   readonly redriveOf?: string;
 }
 
-/** What happened to a key in one pipeline, or is happening now. */
+/**
+ * What happened to a key in one pipeline, or is happening now.
+ *
+ * Events without a key have no entries, and an entry leaves out the event's data. It cuts the value of a key's entry at 1,000
+ * characters, and state and timers at 8,192. Unfinished events are the first 20 in each pipeline that this process has read. After
+ * operators, `handled` also covers an event that an operator has dropped.
+ */
 export interface TimelineEntry {
-  /** For a value of `keep`, it is the table, such as `site/days`. A `keep` without a name has that of its definition. */
+  /** For a value of `keep`, it is the table, such as `site/days`. A `keep` without a name has that of its stream. */
   readonly pipeline: string;
   readonly key: string;
   /** When its result was committed, or when the present was read, in milliseconds since 1970. */

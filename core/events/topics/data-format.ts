@@ -11,10 +11,13 @@ import { PRODUCER_IDS_PATH } from './names.ts';
 type Fields = Readonly<Record<string, unknown>>;
 
 /** What this release writes. It opens all earlier formats. */
-export const DATA_FORMAT = 18;
+export const DATA_FORMAT = 19;
 
 /** The catalog's child. A release that cannot read it shows its name in the error, so the name says what to do. */
-export const FORMAT_CHILD = `@format-${DATA_FORMAT}-needs-a-newer-threadkeeper`;
+export function formatChildOf(format: number): string {
+  return `@format-${format}-needs-a-newer-threadkeeper`;
+}
+
 export const FORMAT_NAME = /^@format-(\d+)-/;
 
 export function checkFormat(format: number): void {

@@ -1,4 +1,4 @@
-/** Each kind of finding, the most urgent first. `npm run manual` makes docs/reference/runbook.md from this table. */
+/** Each kind of finding, the most urgent first. `npm run manual` makes docs/appendix/findings.md from this table. */
 
 export interface FindingKind {
   readonly level: 'bad' | 'warn';
@@ -33,19 +33,31 @@ export const ADVICE = {
   failedRuns: `${LIST_FAILED} Fix the cause, and run \`threadkeeper events runs retry PIPELINE --phase failed\`.`,
   failedVersionedRuns: `${LIST_FAILED} Fix the cause, and start new runs with new keys. A workflow's failed run is final.`,
   deadLetters: REDRIVE,
-  timedDeadLetters: `${REDRIVE} A window that has closed discards a redriven event as late: count it with \`threadkeeper events reprocess PIPELINE --count-late\`.`,
+  timedDeadLetters: (steps: Steps) =>
+    `${REDRIVE} If its window has closed, a redriven event is late, and stays a dead letter: count it with ${lateCommandOf(steps)}.`,
+  setAside: (steps: Steps) =>
+    `See why with \`threadkeeper events dlq show PIPELINE\`. To count late values, run ${lateCommandOf(steps)}. Redrive the others once you have fixed their cause, or discard them.`,
   heldDeploy:
     'This does not end by itself. Deploy the change that the message names, take the deploy back, or run `threadkeeper events reprocess PIPELINE`.',
   slowMerge:
     'Its `merge` is behind. If a pipeline that writes to its inputs has a backlog, fix that. Otherwise split the inputs among several pipelines, because a merge runs in one process.',
   removedEvents: `${KEEP_UP} To repair its results, publish those events again from their source. Other readers of the topic get them too.`,
   removedTimedEvents: `${KEEP_UP} To repair its results, publish all that the topic no longer has again from its source, and run \`threadkeeper events reprocess PIPELINE --from start --count-late\`. Other readers of the topic get those events too.`,
-  countLate:
-    'Then run `threadkeeper events reprocess PIPELINE --count-late`, which counts the events that were discarded.',
+  countLate: (steps: Steps) => `Then run ${lateCommandOf(steps)}, which counts the events that were discarded.`,
   lateInMemory:
-    'Its topic is in memory, so nothing can count the discarded events. With the propagator `log`, a reprocess can. To keep them, name a topic in the option `discarded`.',
+    'Its topic is in memory, so nothing can count the discarded events. With the propagator `log`, a reprocess can.',
   skipped: 'The log has the errors. Fix the cause, and publish the skipped events again.',
 };
+
+type Steps = readonly { readonly kind: string }[] | undefined;
+
+/** A reprocess would empty the tables meanwhile, and emit everything again. */
+function lateCommandOf(steps: Steps): string {
+  const has = (wanted: string): boolean => steps?.some(({ kind }) => kind === wanted) === true;
+  const reprocess = '`threadkeeper events reprocess PIPELINE --count-late`';
+  if (!has('keep')) return reprocess;
+  return `\`threadkeeper events backfill PIPELINE\`${has('to') ? ` for its tables (${reprocess} also emits its results again)` : ''}`;
+}
 
 /** Alerts select by these codes, so never rename one. */
 export const FINDING_KINDS = {
@@ -242,12 +254,20 @@ export const FINDING_KINDS = {
     advice: 'Fix what the plugin reports.',
     subject: 'a plugin',
   },
+  'lacks-past': {
+    level: 'warn',
+    label: 'Table lacks the past',
+    means:
+      'A deploy has added a table or changed its step, and its backfill cannot start by itself. Until one has run, its values are partial, and keys may be missing.',
+    advice: 'Fix the cause that it names, or accept it and run `threadkeeper events backfill PIPELINE`.',
+  },
   'backfill-unfinished': {
     level: 'warn',
     label: 'Backfill unfinished',
     means:
       'A crash or a fault has interrupted a backfill while it switched. Each key has its old value or its new one.',
-    advice: 'Repeat it: `threadkeeper events backfill PIPELINE`.',
+    advice:
+      'The worker repeats it by itself. If its log says that it cannot, run `threadkeeper events backfill PIPELINE`.',
   },
   'retention-loss': {
     level: 'warn',
@@ -319,7 +339,7 @@ export const FINDING_KINDS = {
     level: 'warn',
     label: 'Dead letters',
     means: 'Events have failed for good, and are neither redriven nor discarded.',
-    advice: ADVICE.timedDeadLetters,
+    advice: ADVICE.timedDeadLetters([{ kind: 'keep' }, { kind: 'to' }]),
   },
   parked: {
     level: 'warn',
@@ -344,7 +364,7 @@ export const FINDING_KINDS = {
     level: 'warn',
     label: 'Stalled',
     means:
-      "Reading the pipeline's state fails, or has taken 5 seconds. Or a deploy has made the state of a definition unclear, and the finding says how to continue.",
+      "Reading the pipeline's state fails, or has taken 5 seconds. Or a deploy has made the state of a stream unclear, and the finding says how to continue.",
     advice: 'Wait until the state is loaded, or fix the error.',
     lead: ' is not moving (loading)',
   },
@@ -399,7 +419,7 @@ export const FINDING_KINDS = {
     means:
       "An operator has discarded more than a hundredth of its pipeline's events in the last five to ten minutes. Fewer than ten late events don't count.",
     advice:
-      "Follow the advice for its cause. To keep such events, name a topic in the option `discarded` of the operator, or of a definition's `from`.",
+      'Follow the advice for its cause. Such events are dead letters, unless you have set the option `discarded`.',
   },
   'split-state': {
     level: 'warn',

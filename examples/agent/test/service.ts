@@ -16,7 +16,7 @@ export const ADMIN = { username: 'admin', password: 'test' };
 
 /** Resolves with the first truthy result. The deadline is for what never comes, not for a slow machine. */
 export async function until<Value>(look: () => Value | Promise<Value>): Promise<NonNullable<Value>> {
-  for (let waitedMs = 0; waitedMs < 240_000; ) {
+  for (let waitedMs = 0; waitedMs < 240_000;) {
     const value = await look();
     if (value) return value;
     const ms = Math.min(20 + waitedMs / 4, 1000);

@@ -1,12 +1,12 @@
 # A server that uses defineApp, as an image. It needs your package.json and its lockfile.
 #   docker build -t shop .
 #   docker run -v shop:/data -p 3000:3000 --restart unless-stopped --stop-timeout 90 shop
-FROM node:24 AS packages
+FROM node:26 AS packages
 WORKDIR /app
 COPY package.json package-lock.json *.tgz ./
 RUN npm ci --omit=dev
 
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 COPY --from=packages /app/node_modules node_modules
 COPY . .

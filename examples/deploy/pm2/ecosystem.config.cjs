@@ -7,7 +7,7 @@ module.exports = {
       cwd: __dirname,
       exec_mode: 'cluster',
       instances: 2,
-      // A smaller young generation saves memory under load. docs/memory.md says when to add --max-old-space-size.
+      // A smaller young generation saves memory under load. docs/limits.md says when to add --max-old-space-size.
       node_args: '--max-semi-space-size=8',
       // pm2 stops an old instance when the new one is ready, or after this long in any case.
       wait_ready: true,

@@ -5,7 +5,7 @@
  *
  *     curl -d '{"celsius":21.5}' -H 'content-type: application/json' http://127.0.0.1:8080/readings
  *
- * [Events over HTTP](webhooks.md#events-over-http) is the guide. A CloudEvent sent as `application/json` becomes the data of a new event. JSON is decoded with
+ * [Events over HTTP](generators.md#receive-events-over-http) is the guide. A CloudEvent sent as `application/json` becomes the data of a new event. JSON is decoded with
  * the charset in its content type, or else as UTF-8. A byte order mark overrides both. Bodies may be gzipped. The CloudEvents validation handshake (OPTIONS) is
  * supported. The `traceparent` and `tracestate` headers are copied to events that lack them.
  *
@@ -25,6 +25,21 @@
  *
  * It listens before `start` prints `ready`. If its port is in use, `status` and `/readyz` report that, and it retries at least every 5
  * seconds.
+ *
+ * The content type says what the body is. Other types, such as `multipart/form-data`, get 415.
+ *
+ * | content type | the body is |
+ * |---|---|
+ * | `application/cloudevents+json`, `application/cloudevents-batch+json` | an event; an array of events |
+ * | any, with `ce-` headers | the data. The attributes are in the headers |
+ * | `application/json`, `text/json`, other `+json` types | the data of one event, or an array with the data of several |
+ * | `application/x-ndjson`, `application/ndjson`, `application/jsonl`, `application/jsonlines` | the data of one event per line |
+ * | `application/x-www-form-urlencoded` | an object of strings, with an array for a repeated name. JSON is parsed, also in a single field `payload` |
+ * | `text/plain` | a string. A JSON object or array is parsed |
+ *
+ * With `reply`, a request must hold one event. Its `Idempotency-Key`, of up to 255 characters, becomes the event's `id`
+ * unless the event has one. All senders share these keys. A repeated key with other data, another type or another
+ * partition key gets 422.
  */
 
 import { once } from 'node:events';

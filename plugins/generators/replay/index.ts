@@ -145,7 +145,7 @@ async function* dueRows(
 ): AsyncGenerator<readonly [from: number, to: number]> {
   const timeOf = (index: number): number => rows[index]?.timeMs ?? 0;
   const startMs = clock.elapsedMs();
-  for (let at = first; at < rows.length; ) {
+  for (let at = first; at < rows.length;) {
     const waitMs = Math.max(0, startMs + (timeOf(at) - timeOf(first)) / speed - clock.elapsedMs());
     if (waitMs > LONG_WAIT_MS) {
       const [time, minutes] = [new Date(timeOf(at)).toISOString(), Math.round(waitMs / 60_000)];

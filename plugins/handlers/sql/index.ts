@@ -69,7 +69,7 @@
  * | the topic is created again, moves to Kafka, or is a `memory` topic that restarts | its events count as new, even though their offsets repeat |
  * | operators emit a result because time has passed | skipped for 7 days, if its id and data are the same |
  * | a handler emits an event again, after a restore or a seek | skipped, among the same 100,000. So is an unchanged event that is forwarded to a `log` topic again after a restore |
- * | you [reprocess](reprocessing.md) this pipeline, or one that feeds it | written again |
+ * | you [reprocess](changing-streams.md#reprocess) this pipeline, or one that feeds it | written again |
  * | you restore a backup | new events are written. Rows of events that the restore has lost stay in your table |
  * | you go back to a plain copy of the data directory | delete the pipeline's rows from the table first, or new events at old offsets are skipped |
  */

@@ -30,6 +30,7 @@ interface JoinRules {
   readonly outOfOrderMs: number;
   readonly idleMs: number | null;
   readonly aheadMs: number;
+  readonly distrustsAhead?: boolean;
   readonly holds: Holds;
 }
 
@@ -55,9 +56,9 @@ export class Joining<Payload> {
   readonly #values: JoinValues<Payload>;
 
   constructor(rules: JoinRules, values: JoinValues<Payload>, log: PluginLog) {
-    const { outOfOrderMs, idleMs, aheadMs, holds } = rules;
+    const { outOfOrderMs, idleMs, aheadMs, distrustsAhead = false, holds } = rules;
     this.#rules = rules;
-    this.#clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds });
+    this.#clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, distrustsAhead, onRestart: warnOnce(log), holds });
     this.#values = values;
     this.timed = { holds, outlook: (state) => this.#outlook(state) };
   }
@@ -68,16 +69,19 @@ export class Joining<Payload> {
    * @throws RangeError at the bound of its key
    */
   add(
-    arrival: Arrival<Payload>,
+    arrival: Arrival<Payload> & { readonly isFilled?: boolean },
     { state, nowMs, tickAgain }: OperatorScope,
     keyMs = -Infinity,
   ): Joined<Payload> | null {
-    const watermarkMs = this.#clock.observe(state, arrival.timeMs, nowMs);
+    const watermarkMs = this.#clock.observeValue(state, arrival.timeMs, nowMs, arrival.isFilled === true);
     if (watermarkMs === null) return null;
     const { alone, hasMore } = this.#expire(state, watermarkMs);
     if (hasMore) tickAgain?.();
     const ownMs = Math.max(watermarkMs, keyMs);
-    return { alone, partners: this.#pair(state, arrival, ownMs), watermarkMs: ownMs };
+    const partners = this.#pair(state, arrival, ownMs);
+    if (partners !== null || arrival.isFilled !== true) return { alone, partners, watermarkMs: ownMs };
+    // A value whose time was filled in is never late.
+    return { alone, partners: this.#pair(state, { ...arrival, timeMs: Math.ceil(ownMs) }, ownMs), watermarkMs: ownMs };
   }
 
   /** @returns the values that have expired without a partner, and are emitted on their own */

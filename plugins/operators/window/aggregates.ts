@@ -2,9 +2,9 @@
  * The aggregates of a window. Their state is JSON, and two states can be merged.
  *
  * `{ "by": "count" }` counts events. `sum`, `min`, `max`, `mean`, `first` and `last` need a part (`{ "by": "sum", "of": "data.amount" }`);
- * `first` and `last` go by event time. `collect` lists the first `max` values (default 100) as they arrive. An event without the part
+ * `first` and `last` go by event time. `collect` lists the values as they arrive, or the first `max`. An event without the part
  * only counts for `count`. As in SQL, aggregates of numbers leave out missing values (null, an empty cell, `NA`), and so does a `count`
- * with a part. Any other value that is not a number fails the event. `distinct` and `percentile` also store pieces beside the window.
+ * with a part, which leaves out `false` too. Any other value that is not a number fails the event. `distinct` and `percentile` also store pieces beside the window.
  */
 
 import { checked, isMissing, number, object, oneOf, optional, text, type ValuesOf } from 'threadkeeper/plugin';
@@ -15,20 +15,33 @@ import type { Pieces } from './pieces.ts';
 import type { Aggregate } from './spilling.ts';
 import type { TimedValue } from './windows.ts';
 
+/** A window is one record of the state, which has 1 MiB by default. */
+const COLLECTED_BYTES_MAX = 900_000;
+/** Stored layouts have this `max` in each rule that does not use it. Another would count as a change of the window. */
+const UNUSED_MAX = 100;
+
 const shape = {
   by: oneOf(['count', 'sum', 'min', 'max', 'mean', 'first', 'last', 'collect', 'distinct', 'percentile']),
   of: optional(text()),
   take: optional(text()),
-  max: number({ min: 1, max: 10_000, whole: true, otherwise: 100 }),
+  max: optional(number({ min: 1, max: 10_000, whole: true })),
   p: optional(number({ min: 0, max: 100 })),
 };
 
-export const aggregateField = checked(object(shape), ({ by, of, take, p }) => {
+const ruleField = checked(object(shape), ({ by, of, take, p }) => {
   if (p === null && by === 'percentile') return '"p", the percentile from 0 to 100';
   if (p !== null && by !== 'percentile') return `no "p" for ${by}: only percentile has it`;
   if (take !== null && by !== 'min' && by !== 'max') return `no "take" for ${by}: only min and max have it`;
   return by === 'count' || of !== null ? null : `"of", the part of the event for ${by}`;
 });
+
+export const aggregateField: typeof ruleField = {
+  ...ruleField,
+  read(value, path, issues) {
+    const rule = ruleField.read(value, path, issues);
+    return rule === undefined || rule.by === 'collect' ? rule : { ...rule, max: rule.max ?? UNUSED_MAX };
+  },
+};
 export type { Aggregate };
 
 /** Under this key, a rule brings its own aggregate, as `reduce` of a definition does. A symbol is neither stored nor compared. */
@@ -117,6 +130,28 @@ function collecting(max: number): Aggregate {
   return { add: (before, value) => merge(before, [value]), merge, result: (state) => state ?? [] };
 }
 
+/** Measuring a whole list for each new value would cost far more than copying it. */
+const LIST_BYTES = new WeakMap<readonly unknown[], number>();
+
+function listBytesOf(list: readonly unknown[]): number {
+  return LIST_BYTES.get(list) ?? Buffer.byteLength(JSON.stringify(list)) - 1;
+}
+
+const COLLECT_ALL: Aggregate = {
+  add: (before, value, _timeMs, pieces) => COLLECT_ALL.merge(before, [value], pieces),
+  merge(a, b) {
+    const [left, right] = [(a ?? []) as readonly unknown[], (b ?? []) as readonly unknown[]];
+    const [all, bytes] = [left.concat(right), listBytesOf(left) + listBytesOf(right)];
+    if (bytes > COLLECTED_BYTES_MAX)
+      throw new RangeError(
+        `the ${all.length} values of collect do not fit the state, which takes ${COLLECTED_BYTES_MAX} bytes of them for a window. Set max to list only the first ones, or use shorter windows`,
+      );
+    LIST_BYTES.set(all, bytes);
+    return all;
+  },
+  result: (state) => state ?? [],
+};
+
 function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule): Aggregate {
   if (own !== undefined) return own;
   if (take !== null) return by === 'min' ? TAKE_MIN : TAKE_MAX;
@@ -126,7 +161,7 @@ function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule):
     case 'mean':
       return MEAN;
     case 'collect':
-      return collecting(max);
+      return max === null ? COLLECT_ALL : collecting(max);
     case 'percentile':
       return percentile(p ?? 0);
     default:
@@ -169,6 +204,11 @@ export function hasPieces(rules: AggregateRules): boolean {
   return Object.values(rules).some(({ by }) => WITH_PIECES.has(by));
 }
 
+/** Whether the state lists values that no result shows. They may be personal data. */
+export function hasMembers(rules: AggregateRules): boolean {
+  return Object.values(rules).some(({ by }) => by === 'distinct' || String(by) === 'top');
+}
+
 /** Whether a result needs more than the accumulator. That of `top` does only after a change of its `max`. */
 export function readsPieces(rules: AggregateRules): boolean {
   return Object.values(rules).some(({ by }) => by === 'percentile');
@@ -206,7 +246,7 @@ export function valueFor({ by, of, take }: AggregateRule, timed: TimedValue): un
   }
   if (NEED_NUMBERS.has(by)) return asNumber(value, timed, of) ?? undefined;
   if (by === 'distinct') return distinctPiece(value);
-  return by === 'count' && isMissing(value) ? undefined : value;
+  return by === 'count' && (value === false || isMissing(value)) ? undefined : value;
 }
 
 export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator, pieces: Pieces): Accumulator {

@@ -82,7 +82,7 @@ const DIVIDING = ['tumbling', 'hopping', 'days', 'months', 'session', 'by'] as c
 
 /** @returns `open` if the new options touch no window */
 export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFacts): Change | null {
-  const reshapes = dividesAnew(before, after) || newAggregates(before, after).length > 0;
+  const reshapes = dividesAnew(before, after) || newAggregates(before.aggregates, after.aggregates).length > 0;
   const reopens = after.outOfOrderMs > before.outOfOrderMs || after.lateMs > before.lateMs;
   // A removed aggregate makes nothing partial, but the open windows still have its state (E697).
   if (!reshapes && !reopens && after.lateMs === before.lateMs && isSame(before.aggregates, after.aggregates))
@@ -100,27 +100,13 @@ export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFac
   };
 }
 
-/** For a state that lacks the events from before this time. */
-export function lackedPast(layout: Layout, fromMs: number): Change {
-  const gapMs = layout.session?.gapMs ?? null;
-  const startsByMs = fromMs + (gapMs ?? 0) - 1;
-  return { unlabelled: layoutOf(layout), gapMs, startsByMs, endsByMs: null, untilMs: startsByMs + spanOf(layout) };
-}
-
-/** The names of those that a change has touched. If it has changed more than some aggregates, that is all of them. */
-export function aggregatesChanged(change: Change | null, after: Layout): readonly string[] {
-  const before = change?.unlabelled ?? after;
-  const changed = newAggregates(before, after);
-  return dividesAnew(before, after) || changed.length === 0 ? Object.keys(after.aggregates) : changed;
-}
-
-function dividesAnew(before: Layout, after: Layout): boolean {
+export function dividesAnew(before: Layout, after: Layout): boolean {
   return DIVIDING.some((option) => !isSame(before[option], after[option]));
 }
 
 /** The names of those that are added or changed. */
-function newAggregates(before: Layout, after: Layout): readonly string[] {
-  return Object.keys(after.aggregates).filter((name) => !isSame(before.aggregates[name], after.aggregates[name]));
+export function newAggregates(before: AggregateRules, after: AggregateRules): readonly string[] {
+  return Object.keys(after).filter((name) => !isSame(before[name], after[name]));
 }
 
 function layoutOf(options: Layout): Layout {
@@ -140,6 +126,7 @@ function latest(a: number | null, b: number | null): number | null {
 export class Reader {
   readonly aggregates: AggregateRules;
   readonly change: Change | null;
+  readonly hopping: Layout['hopping'];
   readonly isEarly: boolean;
   readonly isByStart: boolean;
   /** Whether each window that is written gets a label. */
@@ -154,6 +141,7 @@ export class Reader {
   constructor(layout: Layout, change: Change | null) {
     this.aggregates = layout.aggregates;
     this.change = change;
+    this.hopping = layout.hopping;
     this.isEarly = layout.early;
     this.isByStart = layout.session?.time === 'start';
     this.labelsAll = change !== null || hasZonePart(layout);

@@ -169,3 +169,12 @@ class CalendarGrid implements Grid {
     return after;
   }
 }
+
+/** Whether the first of a value's hopping windows no longer takes it. @param finalMs  `lateMs` counts up to this time */
+export function hasClosedFirst(
+  { hopping, lateMs }: { readonly hopping: Hopping | null; readonly lateMs: number },
+  timeMs: number,
+  finalMs: number,
+): boolean {
+  return hopping !== null && timeMs < finalMs && endsBetween(hopping, timeMs, timeMs, finalMs - lateMs).length > 0;
+}

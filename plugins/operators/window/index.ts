@@ -17,7 +17,7 @@
  * | `{ "by": "sum", "of": "data.total" }`, also `min`, `max`, `mean` | the aggregate of a numeric part |
  * | `{ "by": "max", "of": "data.price", "take": "data.bidder" }`, also `min` | that part of the event with the extreme value. In a tie, the earliest event wins, and then the part whose JSON sorts first |
  * | `{ "by": "first", "of": "data.city" }`, also `last` | the value of the first or last event, by event time |
- * | `{ "by": "collect", "of": "id", "max": 100 }` | the values in order of arrival, at most `max` (default 100, at most 10,000) |
+ * | `{ "by": "collect", "of": "id", "max": 100 }` | the values in order of arrival: all, or the first `max` (at most 10,000). Without `max`, an event fails if its window's list would exceed 900 kB |
  * | `{ "by": "distinct", "of": "data.user" }` | the exact number of different values. It ignores an absent value, `null` and an empty string. `1` and `"1"` differ |
  * | `{ "by": "percentile", "of": "data.ms", "p": 95 }` | the lowest value that at least `p` percent of the values don't exceed, within 1 %. `p` is from 0 to 100 |
  *
@@ -30,9 +30,14 @@
  * For `days` and `months`, each event can bring its time zone: `"timezone": { "part": "data.zone" }`. An event without a valid zone fails.
  * A key whose events name several zones has a window for each start and end.
  *
- * Without new events, event time does not advance and the last windows stay open, unless you set `idleMs`. Events that are late or too early are
- * [discarded](reference/operators.md#discarded-events). A result that [a change of the options](reference/operators.md#changing-the-options) may have
+ * If events have their own time, the last windows stay open until later ones come, unless you set `idleMs`. Events that are late or too early are
+ * [discarded](windows.md#late-values). A result that [a change of the options](changing-streams.md#deploy-a-change) may have
  * touched has the attribute `partial`.
+ *
+ * With `lateMs`, an event that was on its way through your app's pipelines corrects its window even after that time. A
+ * hopping window stores each event once if it has only `count`, `sum`, `min`, `max`, `mean`, `first` and `last`. Other
+ * aggregates and `early` store it for each window, and with `distinct`, `percentile` or `early`, more than 1,000
+ * overlapping windows are refused.
  */
 
 import {
@@ -51,8 +56,18 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
+import { hasFilledTime } from '../../../core/events/envelope/envelope.ts';
+import { lackingStepsIn } from '../../../core/events/results/set-aside.ts';
+import {
+  AHEAD_FIELD,
+  aheadRulesOf,
+  DISCARDED_FIELD,
+  partlyLateDiscard,
+  setAside,
+} from '../../../core/hooks/keyed-operators.ts';
 import type { ChangeEffects } from '../../../core/hooks/state-definition.ts';
 import { keepsOnlyNumbers } from './aggregates.ts';
+import { hasClosedFirst } from './grids.ts';
 import { faultOf, LAYOUT_EFFECTS, LAYOUT_FIELDS, layoutOf } from './layout.ts';
 import { holdsOf } from './outlook.ts';
 import { eventOf } from './results.ts';
@@ -61,13 +76,13 @@ import type { TimedValue, WindowResult } from './windows.ts';
 
 const shape = {
   ...LAYOUT_FIELDS,
-  /** How far an event may be ahead of the system clock. */
-  aheadMs: number({ min: 0, max: 1e15, whole: true, otherwise: DEFAULT_AHEAD_MS }),
-  /** Topic for discarded events. By default, they are only counted. */
-  discarded: optional(text()),
+  /** How far an event may be ahead of the system clock. By default a minute, and it then moves event time only to when it was stored. */
+  aheadMs: AHEAD_FIELD,
+  /** Topic for events that it cannot take, or `null` to drop them. By default, they become dead letters. */
+  discarded: DISCARDED_FIELD,
   /** Topic for late events, instead of `discarded`. */
   late: optional(text()),
-  /** After this long without events, event time follows the system clock. */
+  /** After this long without events, event time follows the system clock. By default, after five seconds if their senders give them no time. */
   idleMs: optional(number({ min: 1, max: 1e12, whole: true })),
   /** Whether windows stay open for events that are on their way through your app's pipelines. By default they do, unless you set `late` or `lateMs`. */
   hold: optional(flag()),
@@ -93,18 +108,38 @@ export default defineOperator({
   changeEffects,
   create(options, context) {
     const { by, type, early, discarded } = options;
-    const windowing = new Windowing({ options, effects: changeEffects, holds: holdsOf(options) }, context);
+    const rules = {
+      effects: changeEffects,
+      holds: holdsOf(options),
+      ahead: aheadRulesOf(options.aheadMs, context.clock),
+    };
+    const windowing = new Windowing(
+      { ...rules, options: { ...options, aheadMs: options.aheadMs ?? DEFAULT_AHEAD_MS } },
+      context,
+    );
+    // With a topic for late events, one that has counted is no discard.
+    const makesLetters = discarded === undefined && options.late === null;
     const form = { type, round: context.round, hasFinal: early };
     const emitted = (results: readonly WindowResult[], timeMs?: number): readonly OperatorOutput[] =>
       results.map((result) => ({ event: eventOf(result, form, timeMs), topic: null, isResult: true }));
     return {
       ...WINDOW_ENTRIES,
       apply(event, scope) {
+        // Its closed windows stay closed, and its open ones would count it twice.
+        const redriven = lackingStepsIn(event);
+        if (redriven !== null) return [partlyLate(redriven.event)];
         const value = timedValueOf(event, by, scope.nowMs);
         const counted = windowing.add(value, scope);
-        if (counted === null) return [discardTooEarly(event, discarded)];
+        if (counted === null) return [setAside(discardTooEarly(event, null), discarded)];
         const outputs = emitted(counted.results, value.timeMs);
-        return counted.isLate ? [...outputs, lateOutput(event, counted.watermarkMs, options)] : outputs;
+        if (!counted.isLate)
+          return makesLetters && !value.isFilled && hasClosedFirst(options, value.timeMs, counted.finalMs)
+            ? [...outputs, partlyLate(event)]
+            : outputs;
+        if (!value.isFilled) return [...outputs, lateOutput(event, counted.watermarkMs, options)];
+        // It counts in the first open window.
+        const timeMs = Math.ceil(counted.watermarkMs);
+        return [...outputs, ...emitted(windowing.add({ ...value, timeMs }, scope)?.results ?? [], timeMs)];
       },
       tick: (scope) => emitted(windowing.tick(scope)),
       timed: windowing.timed,
@@ -119,9 +154,14 @@ function timedValueOf(event: CloudEvent, by: string | null, nowMs: number): Time
   return {
     key: groupOf(event, by),
     timeMs: eventTimeMs(event, nowMs),
+    isFilled: hasFilledTime(event),
     id: event.id,
     part: (path) => partOf(event, path),
   };
+}
+
+function partlyLate(event: CloudEvent): OperatorOutput {
+  return { event, topic: null, discard: partlyLateDiscard(event.id, event.time), letter: 'partly' };
 }
 
 /** With a topic of their own, late events are part of the design, however many there are. */
@@ -130,7 +170,7 @@ function lateOutput(
   watermarkMs: number,
   { late, discarded }: Pick<WindowOptions, 'late' | 'discarded'>,
 ): OperatorOutput {
-  const { discard, ...output } = discardLate(event, watermarkMs, late ?? discarded);
+  const { discard, ...output } = setAside(discardLate(event, watermarkMs, null), late ?? discarded);
   return { ...output, ...(discard && { discard: { ...discard, isExpected: late !== null } }) };
 }
 

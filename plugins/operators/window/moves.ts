@@ -3,6 +3,7 @@
 import { adoptEntry, type EntryMoves } from '../../../core/events/operators/moved-entries.ts';
 import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { CHANGE_ENTRY, type StoredWindow } from './changes.ts';
+import { adoptNotes, LISTED_ENTRY, NOTES_ENTRY } from './closed-windows.ts';
 import { movedPaneEntry } from './pane-names.ts';
 import { movedPieceEntry, withMovedSets } from './pieces.ts';
 
@@ -11,6 +12,8 @@ export const WINDOW_MOVES: EntryMoves = {
     const { value, hasKey, growth, partition } = entry;
     // Its own partition gives it to all heirs. Passing it on would double the copies with each partition.
     if (!hasKey && entry.name.includes(`.${growth}-`)) return;
+    if (entry.name === NOTES_ENTRY) return adoptNotes(state, value);
+    if (entry.name === LISTED_ENTRY) return;
     const origin = `${growth}-${partition}`;
     const name = movedPaneEntry(entry.name, origin);
     adoptEntry(

@@ -153,7 +153,7 @@ export class Series {
   /** The ends of up to `max` open windows of a key, ascending. */
   endsOf(key: string, max: number): readonly number[] {
     const ends: number[] = [];
-    for (let window = this.#nextOf(key); window < Infinity && ends.length < max; ) {
+    for (let window = this.#nextOf(key); window < Infinity && ends.length < max;) {
       const first = firstWindowIn(this.#chunksOf(key, this.#blocksOf(window)), window);
       if (first === window) ends.push(this.#endOf(window));
       window = first === window ? window + 1 : this.#nextAfter(window, first);

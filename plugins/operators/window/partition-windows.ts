@@ -2,6 +2,7 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { CHANGE_ENTRY, type Change, type Layout, Reader } from './changes.ts';
+import type { ClosedWindows } from './closed-windows.ts';
 import { type FixedWindowRules, FixedWindows } from './fixed-windows.ts';
 import { gridsOf } from './grids.ts';
 import { fitsPanes } from './pane-windows.ts';
@@ -9,8 +10,8 @@ import { SessionWindows } from './sessions.ts';
 import type { Added, Closing, InspectedWindow, TimedValue, Windows } from './windows.ts';
 
 /** Creates the `Windows` for a partition's change, and keeps them while partitions use them. */
-export function windowsUnder(layout: Layout): (change: Change | null) => Windows {
-  const grids = { gridOf: gridsOf(layout), paned: fitsPanes(layout) ? layout.hopping : null };
+export function windowsUnder(layout: Layout, kept: ClosedWindows | null): (change: Change | null) => Windows {
+  const grids = { gridOf: gridsOf(layout), paned: fitsPanes(layout) ? layout.hopping : null, kept };
   const steady = windowsOf(layout, grids, null);
   const byChange = new WeakMap<Change, Windows>();
   return (change) => {
@@ -21,7 +22,11 @@ export function windowsUnder(layout: Layout): (change: Change | null) => Windows
   };
 }
 
-function windowsOf(layout: Layout, grids: Pick<FixedWindowRules, 'gridOf' | 'paned'>, change: Change | null): Windows {
+function windowsOf(
+  layout: Layout,
+  grids: Pick<FixedWindowRules, 'gridOf' | 'paned' | 'kept'>,
+  change: Change | null,
+): Windows {
   const reader = new Reader(layout, change);
   const fixed = new FixedWindows({ ...grids, lateMs: layout.lateMs, reader });
   const gapMs = layout.session?.gapMs ?? change?.gapMs ?? null;

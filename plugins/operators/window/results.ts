@@ -45,9 +45,11 @@ export function spanOfId(id: string): Record<'startMs' | 'endMs' | 'version', nu
 }
 
 /** Without the field `final`. */
-export function dataOf({ key, startMs, endMs, revision, results }: WindowResult): Record<string, unknown> {
+export function dataOf({ key, startMs, endMs, revision, results, isPartial }: WindowResult): Record<string, unknown> {
   const fields = LazyResults.read(results);
-  return { key, start: boundText(startMs), end: boundText(endMs), ...fields, ...(revision > 0 && { revision }) };
+  const data = { key, start: boundText(startMs), end: boundText(endMs), ...fields, ...(revision > 0 && { revision }) };
+  // In an rc file, an aggregate may have that name.
+  return isPartial && !('partial' in fields) ? { ...data, partial: true } : data;
 }
 
 /** @param timeMs  for an early result, that of its event */

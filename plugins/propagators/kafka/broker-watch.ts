@@ -4,12 +4,13 @@
  */
 
 import {
-  apiVersionsV3,
   type Base,
   type Broker,
   type Connection,
+  createAPI,
   MultipleErrors,
   NetworkError,
+  Writer,
 } from '@platformatic/kafka';
 
 /** How long a broker may take to respond before the others are asked. */
@@ -19,6 +20,16 @@ export const REQUEST_TIMEOUT_MS = 30_000;
 export type Done<Result> = (error: Error | null, result?: Result) => void;
 /** The arguments of a request end with its `Done`. */
 export type Api = (connection: Connection, ...request: unknown[]) => void;
+
+/** ApiVersions 3, whose response only has to come. The versions of the client have no common way to import their own codecs. */
+const askForVersions = createAPI<[], null>(
+  18,
+  3,
+  () => Writer.create().appendString('threadkeeper').appendString('1').appendTaggedFields(),
+  () => null,
+  true,
+  false,
+);
 
 export class BrokerWatch {
   readonly #client: Base;
@@ -85,7 +96,7 @@ export class BrokerWatch {
   async #probe(client: Base, broker: Broker): Promise<readonly [Broker, Connection]> {
     const connection = await client.connections.get(broker);
     return await new Promise((resolve, reject) => {
-      const write = (done: Done<unknown>) => apiVersionsV3.api(connection, 'threadkeeper', '1', done);
+      const write = (done: Done<unknown>) => askForVersions(connection, done);
       this.send(connection, write, (error) => (error ? reject(error) : resolve([broker, connection])));
     });
   }

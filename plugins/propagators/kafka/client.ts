@@ -8,28 +8,27 @@ import { promisify } from 'node:util';
 import {
   Admin,
   type API,
-  addPartitionsToTxnV3,
+  type apiVersionsV3,
   type Base,
   type BaseOptions,
   type Broker,
   type Connection,
   Consumer,
   type ConsumerOptions,
-  fetchV15,
   kGetApi,
   kGetBootstrapConnection,
   kGetConnection,
-  listTransactionsV0,
+  kListApis,
   type metadataV12,
   NetworkError,
   Producer,
   type ProducerOptions,
   parseBroker,
-  produceV9,
   ResponseError,
 } from '@platformatic/kafka';
 import { markAsOwn } from 'threadkeeper/plugin';
 import { type Api, BrokerWatch, type Done, REQUEST_TIMEOUT_MS } from './broker-watch.ts';
+import { type Codec, withCodec } from './codecs.ts';
 import { readFetchResponse } from './fetch-response.ts';
 import { kafkaCode } from './kafka-code.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
@@ -50,20 +49,22 @@ const NO_TIMEOUT_MS = ownDelay(2 ** 31 - 2);
 const FETCH_VERSION_MIN = 13;
 
 /** Where the newest version that both sides know is the wrong one. */
-const NEWEST: Readonly<Record<string, { readonly version: number }>> = {
+const NEWEST: Readonly<Record<string, number>> = {
   // Later versions are for brokers: they need the right ClusterAction.
-  AddPartitionsToTxn: addPartitionsToTxnV3.api,
+  AddPartitionsToTxn: 3,
   // Later responses name a new leader in tagged fields, which version 1 of the client misreads.
-  Fetch: fetchV15.api,
-  Produce: produceV9.api,
+  Fetch: 15,
+  Produce: 9,
   // Version 1 of the client expects a field that later responses do not have.
-  ListTransactions: listTransactionsV0.api,
+  ListTransactions: 0,
 };
 
 export type KafkaAccess = Pick<KafkaOptions, 'brokers' | 'tls' | 'sasl'>;
 type Own<Options> = Options extends unknown
   ? Omit<Options, 'clientId' | 'bootstrapBrokers'> & { readonly clientId?: string }
   : never;
+
+type OfferedApi = apiVersionsV3.ApiVersionsResponseApi;
 
 interface Repeater {
   elapsedMs(): number;
@@ -126,13 +127,20 @@ export class KafkaClients {
     const configured = this.brokers.map((address) => parseBroker(address));
     const watch = shared ?? new BrokerWatch(client, configured);
     this.#watches.set(client, watch);
-    const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Api & { version: number }>) => void;
+    const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Codec>) => void;
+    const listApis = client[kListApis].bind(client) as (done: Done<readonly OfferedApi[]>) => void;
     const repeater = this.#repeater;
     trackConnections(client);
     client.connections.on('connect', ({ connection }) => markAsOwn(connection.socket, [NO_TIMEOUT_MS, ...timersMs]));
     return Object.assign(client, {
+      [kListApis](done: Done<readonly OfferedApi[]>): void {
+        listApis((error, offered) => done(error, offered?.map(upToNewest)));
+      },
       [kGetApi](name: string, done: Done<unknown>): void {
-        getApi(name, (error, api) => done(error, api && adaptApi(name, api, watch, repeater)));
+        getApi(name, (error, loaded) => {
+          if (!loaded) done(error);
+          else withCodec(name, loaded, (api) => done(null, adaptApi(name, api, watch, repeater)));
+        });
       },
       // The client would take the first broker that accepts a connection, and a frozen one does.
       [kGetBootstrapConnection](done: Done<Connection>): void {
@@ -197,9 +205,11 @@ export function apiOf<Request extends unknown[], Response>(
   });
 }
 
-function adaptApi(name: string, offered: Api & { version: number }, watch: BrokerWatch, repeater?: Repeater): unknown {
-  const newest = NEWEST[name];
-  const api = newest !== undefined && newest.version < offered.version ? (newest as typeof offered) : offered;
+function upToNewest(api: OfferedApi): OfferedApi {
+  return { ...api, maxVersion: Math.min(api.maxVersion, NEWEST[api.name] ?? Infinity) };
+}
+
+function adaptApi(name: string, api: Api, watch: BrokerWatch, repeater?: Repeater): unknown {
   const sendOnce: Api = (connection, ...request) => {
     const done = request.pop() as Done<unknown>;
     const write = (onResponse: Done<unknown>) =>

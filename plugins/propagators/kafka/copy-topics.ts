@@ -57,7 +57,7 @@ export class CopyTopics {
     });
   }
 
-  /** An app whose ACLs don't cover the topic keeps running, without copies. */
+  /** Without a copy, a crash could lose a commit's events, so they wait. Only a state topic can keep its own copies instead. */
   async #openShared(): Promise<boolean> {
     const shared = this.#sharedTopic();
     const { cluster } = shared;
@@ -68,15 +68,12 @@ export class CopyTopics {
       return true;
     } catch (error) {
       if (!(error instanceof KafkaRefusal) && !isRefusal(kafkaCode(error))) throw error;
-      const risk = this.#isSplit()
-        ? 'every process reads the copies of all its commits'
-        : `if a process dies in a commit and stays down, retention or compaction can delete that commit's events`;
       const command = createCommand(cluster, { ...OWN_TOPICS.commits.settings, ...TIMINGS.commits });
-      const cause = `They get no copy in topic ${cluster.topic} (${cluster.explain(error)})`;
-      const text = `topic ${this.#own.cluster.topic}: ${risk}. ${cause}. Fix that, and restart. If it is missing, run: ${command}`;
-      // A state topic keeps its own copies instead, so nothing is at risk.
-      if (this.#isSplit()) cluster.context.log.warn(text);
-      else cluster.reportRisk(text);
+      const cause = `its commits cannot be copied to topic ${cluster.topic} (${cluster.explain(error)}). If that is missing, run: ${command}`;
+      if (!this.#isSplit()) throw new Error(cause);
+      cluster.context.log.warn(
+        `topic ${this.#own.cluster.topic}: ${cause}. Then restart. Until then, every process reads the copies of all its commits`,
+      );
       return false;
     }
   }

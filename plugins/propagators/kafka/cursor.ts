@@ -94,7 +94,7 @@ export async function* scanFrom(
     (await cluster.withRetries(WHAT, () => offsetsAt(cluster, [partition], place), { signal })).get(partition) ?? 0;
   const [start, end] = await Promise.all([offsetAt('start'), offsetAt('written end')]);
   let maxWaitMs = 0;
-  for (let next = Math.max(start, offset < 0 ? end + offset : offset); next < end; ) {
+  for (let next = Math.max(start, offset < 0 ? end + offset : offset); next < end;) {
     const once = () =>
       fetchKept(cluster, new Map([[partition, next]]), (from) => fetch(from.get(partition) ?? next, maxWaitMs));
     const read = await cluster.withRetries(WHAT, once, { signal });

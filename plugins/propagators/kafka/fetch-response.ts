@@ -21,6 +21,7 @@ const PART_BYTES = 128;
 export const DECODED_BYTES_MAX = 8 << 20;
 /** The offset of a batch and its length. */
 const BATCH_PREFIX_BYTES = 12;
+const LENGTH_AT = 8;
 const ATTRIBUTES_AT = 21;
 const COUNT_AT = 57;
 const HEADER_BYTES = 61;
@@ -90,8 +91,8 @@ function readPartition(input: Reader): FetchedPartition {
 /** The first batches of a partition. The last one may end early. @throws Error if the first one cannot be read */
 export function unpackBatches(packed: Buffer, reading: Reading): RecordsBatch[] {
   const batches: RecordsBatch[] = [];
-  for (let at = 0; reading.budget.bytes > 0 && at + HEADER_BYTES <= packed.length; ) {
-    const next = at + BATCH_PREFIX_BYTES + packed.readInt32BE(at + 8);
+  for (let at = 0; reading.budget.bytes > 0 && at + HEADER_BYTES <= packed.length;) {
+    const next = at + BATCH_PREFIX_BYTES + packed.readInt32BE(at + LENGTH_AT);
     // A broker may cut off the last batch.
     if (next > packed.length) break;
     try {
@@ -115,9 +116,10 @@ function unpackBatch(bytes: Buffer, { decompress, batchBytesMax, from, budget, i
   const attributes = bytes.readInt16BE(ATTRIBUTES_AT);
   // The library reads the header, as that of a plain batch without records.
   const header = Buffer.from(bytes.subarray(0, HEADER_BYTES));
+  header.writeInt32BE(HEADER_BYTES - BATCH_PREFIX_BYTES, LENGTH_AT);
   header.writeInt16BE(attributes & ~CODEC_BITS, ATTRIBUTES_AT);
   header.writeInt32BE(0, COUNT_AT);
-  const batch = readRecordsBatch(Reader.from(header));
+  const batch = { ...readRecordsBatch(Reader.from(header)), length: bytes.readInt32BE(LENGTH_AT) };
   const codec = CODECS[attributes & CODEC_BITS];
   if (codec === undefined) throw new Error(`its codec ${attributes & CODEC_BITS} is unknown`);
   const stored = bytes.subarray(HEADER_BYTES);

@@ -9,6 +9,8 @@ const HEARTBEAT_MS = 2000;
 const REBALANCE_TIMEOUT_MS = 60_000;
 /** Metadata of our commits: offsets without it were set by another program. */
 const OURS = 'threadkeeper';
+/** The same while the app runs. Its state may then be ahead of the offsets. */
+const OURS_RUNNING = `${OURS}, running`;
 /** Pause between two commits for Kafka's tools. */
 export const TELL_MS = 500;
 
@@ -30,11 +32,13 @@ export interface TopicOffsets {
 export async function commitOffsets(
   { consumer, coordinator }: { readonly consumer: Consumer; readonly coordinator: number },
   all: readonly TopicOffsets[],
+  { isFinal }: { readonly isFinal: boolean },
 ): Promise<void> {
+  const committedMetadata = isFinal ? OURS : OURS_RUNNING;
   const topics = all.map(({ topic, offsets }) => ({
     name: topic,
     partitions: Array.from(offsets, ([partitionIndex, offset]) => {
-      return { partitionIndex, committedOffset: BigInt(offset), committedLeaderEpoch: -1, committedMetadata: OURS };
+      return { partitionIndex, committedOffset: BigInt(offset), committedLeaderEpoch: -1, committedMetadata };
     }),
   }));
   const { groupId, generationId, memberId } = consumer;
@@ -76,7 +80,9 @@ async function fetchOffsetsIn(
   );
   const found = groups.flatMap((one) => one.topics.flatMap(({ partitions }) => partitions));
   return found.flatMap(({ partitionIndex: partition, committedOffset, metadata }) => {
-    return committedOffset < 0n ? [] : [{ partition, offset: Number(committedOffset), isOurs: metadata === OURS }];
+    const mayLag = metadata === OURS_RUNNING;
+    const found = { partition, offset: Number(committedOffset), isOurs: mayLag || metadata === OURS, mayLag };
+    return committedOffset < 0n ? [] : [found];
   });
 }
 

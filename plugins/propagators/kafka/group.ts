@@ -69,6 +69,8 @@ class GroupSupply {
   #telling: Promise<void> | null = null;
   /** Offsets that are committed, but not copied to Kafka yet. */
   #untold = new Map<number, number>();
+  /** The last committed offset of each partition that the group has assigned to this member. */
+  readonly #latest = new Map<number, number>();
 
   constructor(cluster: KafkaCluster, groups: BrokerGroups, options: GroupOptions) {
     this.#cluster = cluster;
@@ -82,13 +84,17 @@ class GroupSupply {
       group,
       setElsewhere: async (partitions) => {
         const committed = await this.#withRetries(() => this.#committed(partitions));
+        await this.#markRunning(committed);
         return new Map(committed.flatMap(({ partition, offset, isOurs }) => (isOurs ? [] : [[partition, offset]])));
       },
       confirm: (offsets) => this.#withRetries(() => this.#commit(offsets)),
       begin: (partitions) => this.#withRetries(() => this.#firstOffsets(partitions)),
       ends: (partitions) => this.#ends(partitions),
       onCommitted: (offsets) => {
-        for (const [partition, offset] of offsets) this.#untold.set(partition, offset);
+        for (const [partition, offset] of offsets) {
+          this.#untold.set(partition, offset);
+          this.#latest.set(partition, offset);
+        }
       },
       holdBack: (until) => {
         this.#heldBack.push(until);
@@ -177,7 +183,7 @@ class GroupSupply {
     const { from } = this.#options;
     // If the backup is older than the group, the copy of its offsets counts work that the restore has undone.
     const committed = this.#groups.restore && from === 'start' ? [] : await this.#committed(partitions);
-    await this.#warnOfEarlierUse(committed);
+    this.#warnOfEarlierUse(committed);
     const layout = await this.#cluster.layout();
     // A partition without a leader can start at 0 without holding up the others. Other places cannot be guessed.
     const asked = partitions.filter((partition) => from !== 'start' || layout.partitions[partition]?.leader !== -1);
@@ -189,30 +195,21 @@ class GroupSupply {
     return new Map([...first, ...found, ...committed.map(({ partition, offset }) => [partition, offset] as const)]);
   }
 
-  /** The ensemble has no offsets for some partitions. That is worth a warning if the group is not new. */
-  async #warnOfEarlierUse(committed: readonly ListedOffset[]): Promise<void> {
-    if (this.#hasWarned) return;
-    const { topic, context } = this.#cluster;
-    const isInherited = committed.some(({ isOurs }) => isOurs);
-    this.#hasWarned = isInherited || (await this.#hasReadAnotherTopic());
-    if (isInherited)
-      context.log.warn(
-        `an app with another ensemble has read topic ${topic} in group ${this.#groupId}, and this one continues with its events and state. That is right after a move to a new ensemble. Otherwise stop this app, and ${USE_PREFIX}`,
-      );
-    else if (this.#hasWarned)
-      context.log.warn(
-        `group ${this.#groupId} begins in topic ${topic}, but has read another topic of this cluster before. If you have changed the option prefix, the events and state under the old names stay there, unhandled`,
-      );
+  /** Before the first event, so that a kill never leaves offsets that look final (E676). */
+  async #markRunning(committed: readonly ListedOffset[]): Promise<void> {
+    const final = committed.filter((one) => one.isOurs && !one.mayLag && this.#assigned.includes(one.partition));
+    if (final.length === 0 || !this.#options.isExclusive) return;
+    await this.#withRetries(() => this.#commit(new Map(final.map(({ partition, offset }) => [partition, offset]))));
   }
 
-  async #hasReadAnotherTopic(): Promise<boolean> {
-    const { znodes } = this.#groups;
-    const { cluster, topicId } = await this.#cluster.layout();
-    const directory = `/threadkeeper/brokers/${cluster}`;
-    const place = `groups/${this.#options.group}/${this.#cluster.context.topic}`;
-    const others = (await znodes.children(directory)).filter((id) => id !== topicId);
-    const offsetsIn = async (id: string) => (await znodes.children(`${directory}/${id}/${place}`)).length;
-    return (await offsetsIn(topicId)) === 0 && (await Promise.all(others.map(offsetsIn))).some((count) => count > 0);
+  /** The ensemble has no offsets for some partitions. Another app's cannot be told from this app's on an earlier ensemble. */
+  #warnOfEarlierUse(committed: readonly ListedOffset[]): void {
+    if (this.#hasWarned || !committed.some(({ isOurs }) => isOurs)) return;
+    this.#hasWarned = true;
+    const { topic, context } = this.#cluster;
+    context.log.warn(
+      `an app with another ensemble has read topic ${topic} in group ${this.#groupId}, and this one continues with its events and state. That is right after a move to a new ensemble. Otherwise stop this app, and ${USE_PREFIX}`,
+    );
   }
 
   /** Two apps that start together both find an empty group, so each looks again once it is a member. */
@@ -273,6 +270,7 @@ class GroupSupply {
       if (this.#consumer !== consumer) return;
       const partitions = assignments.flatMap((one) => (one.topic === topic ? one.partitions : []));
       this.#assigned = partitions;
+      for (const one of this.#latest.keys()) if (!partitions.includes(one)) this.#latest.delete(one);
       this.#admitted ??= this.#admit();
       this.#admitted.then(() => this.member.assign(this.#assigned)).catch((error: unknown) => this.#onFailure(error));
     });
@@ -300,6 +298,7 @@ class GroupSupply {
       await this.member.assign([]);
       this.#data = data;
       this.#untold.clear();
+      this.#latest.clear();
     } else if (layout.partitions.length <= this.#partitions) {
       this.#reader.fetch(layout);
       if (!this.#closing.signal.aborted) await new Promise<void>((resolve) => (this.#wake = resolve));
@@ -359,8 +358,8 @@ class GroupSupply {
     if (this.#consumer === consumer && this.#joining === null) await this.#rejoin();
   }
 
-  async #commit(offsets: ReadonlyMap<number, number>): Promise<void> {
-    await commitOffsets(joinedAs(this.#consumer), [{ topic: this.#cluster.topic, offsets }]);
+  async #commit(offsets: ReadonlyMap<number, number>, isFinal = !this.#options.isExclusive): Promise<void> {
+    await commitOffsets(joinedAs(this.#consumer), [{ topic: this.#cluster.topic, offsets }], { isFinal });
   }
 
   /**
@@ -381,7 +380,11 @@ class GroupSupply {
 
   async #close(): Promise<void> {
     this.#closing.abort(new Error(`group ${this.#options.group} was left`));
-    await this.#tell();
+    const own = [...this.#latest].filter(([partition]) => this.#assigned.includes(partition));
+    for (const [partition] of own) this.#untold.delete(partition);
+    await Promise.all([this.#telling, this.#tell()]);
+    // If this fails, only a new ensemble notices, and asks a person.
+    if (own.length > 0) await this.#commit(new Map(own), true).catch(() => {});
     await this.#leave();
     this.#options.onClosed();
   }

@@ -3,7 +3,7 @@
  *
  *     { "use": "kafka", "options": { "brokers": "kafka-1:9092,kafka-2:9092", "partitions": 8 } }
  *
- * [Topics on Apache Kafka](reference/apache-kafka.md) names the client that you must install.
+ * [Topics on Apache Kafka](apache-kafka.md) names the client that you must install.
  */
 
 import { definePropagator, hasCode, messageOf, type Propagator, type StepContext } from 'threadkeeper/plugin';

@@ -208,10 +208,10 @@ export class MergeMember implements ListedMember {
   }
 
   async #tell(): Promise<void> {
-    const moves = this.#moves;
+    const [moves, isFinal] = [this.#moves, this.#stopping.signal.aborted];
     const found = await this.#options.reader.offsets(this.#closing.signal);
     const all = Array.from(found, ([{ name }, offsets]) => ({ topic: name, offsets: offsets.entries() }));
-    if (all.length > 0) await commitOffsets(joinedAs(this.#consumer), all);
+    if (all.length > 0) await commitOffsets(joinedAs(this.#consumer), all, { isFinal });
     this.#toldMoves = moves;
   }
 
@@ -234,6 +234,8 @@ export class MergeMember implements ListedMember {
     const { clock } = this.#cluster.context;
     const { signal } = this.#closing;
     this.#stopping.abort();
+    // Once more, because a new ensemble trusts only the final offsets (E676).
+    if (this.#moves > 0) this.#moves += 1;
     const mayTell = (): boolean => this.#isBehind && !this.#isRefused;
     const tellRest = async (): Promise<void> => {
       await this.#running;

@@ -45,7 +45,7 @@ export const options = fields({
       tokenFile: optional(text()),
     }),
   ),
-  /** Put before the names of all topics, groups and transactional ids, so that [several apps](reference/apache-kafka.md#several-apps-on-one-cluster) can share a cluster. For example, `staging.`. */
+  /** Put before the names of all topics, groups and transactional ids, so that [several apps](apache-kafka.md#several-apps-on-one-cluster) can share a cluster. For example, `staging.`. */
   prefix: optional(
     checked(text(), (prefix) =>
       /^[\w.-]{1,100}$/.test(prefix) ? null : 'expected up to 100 letters, digits and . _ -',
@@ -65,7 +65,7 @@ export const options = fields({
   eventBytesMax: number({ ...count, min: 1024, otherwise: 1_000_000 }),
   /** Where a new consumer group starts. */
   from: oneOf(['start', 'end'], 'start'),
-  /** After [a restore](reference/backups.md#state-on-kafka): `undo` takes a pipeline's state back to the backup, like its offsets. `keep` leaves it, so events count twice. */
+  /** After [a restore](backups.md#state-on-kafka): `undo` takes a pipeline's state back to the backup, like its offsets. `keep` leaves it, so events count twice. */
   afterRestore: oneOf(['undo', 'keep'], 'undo'),
   /** Bytes to fetch at once for each member of a group. */
   prefetchBytes: number({ ...count, min: 64 << 10, max: 64 << 20, otherwise: 1 << 20 }),

@@ -233,7 +233,7 @@ export class SplitState implements SplitChangeLog {
     const { path, version, partitions, mover, sinceMs } = move;
     const isOthers = mover !== neighbours?.ownId && neighbours?.isRunning?.(mover) === true;
     if (isOthers && clock.elapsedMs() - sinceMs < PATIENCE_MS) return await clock.wait(LOOK_MS, cluster.signal);
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const found = await this.#findStrays(partitions);
       hasMore = found.hasMore;
       for (let at = 0; at < found.entries.length; at += MOVED_AT_ONCE)

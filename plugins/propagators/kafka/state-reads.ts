@@ -32,7 +32,7 @@ export class StateReads {
   async untilEventsFrom(offset: number, signal: AbortSignal): Promise<number> {
     const cluster = this.#cluster;
     let from = offset;
-    for (let next = offset; ; ) {
+    for (let next = offset; ;) {
       const { topicId } = cluster;
       const read = await cluster.withRetries('reading', () => this.#wait(next), { signal });
       if (read.from !== next || topicId !== cluster.topicId) from = read.from;

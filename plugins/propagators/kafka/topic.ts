@@ -26,6 +26,7 @@ import { DecidedScans } from './decided-scans.ts';
 import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
 import { listedOffsets, MergeMember } from './listed-member.ts';
+import { offsetsBetween } from './offset-count.ts';
 import type { KafkaOptions } from './options.ts';
 import { readEnsembleId, refuseOtherApps } from './other-apps.ts';
 import type { OwnPurpose } from './own-topics.ts';
@@ -130,6 +131,7 @@ class KafkaTopic implements Propagator {
       return { topicId, ends: await this.#offsetsAt([...partitions.keys()], 'written end', signal) };
     },
     startOf: async (partition, signal) => (await this.#offsetsAt([partition], 'start', signal))[0] ?? 0,
+    countFrom: (partition, first, signal) => this.#countFrom(partition, first, signal),
     // The reader also looks by itself from time to time, and then meets the same error.
     watch: (listener, signal) => void this.#watch(listener, signal).catch(() => {}),
   };
@@ -137,10 +139,11 @@ class KafkaTopic implements Propagator {
     storedMsOf: ({ timeMs = null }, isForeign) => (isForeign ? null : timeMs),
     stampsRecords: async () => (await this.#cluster.configs())?.['message.timestamp.type'] === 'LogAppendTime',
     cleanup: async () => {
-      const { 'retention.ms': ms, 'cleanup.policy': policies } = (await this.#cluster.configs()) ?? {};
+      const configs = await this.#cluster.configs();
+      const { 'retention.ms': ms, 'retention.bytes': bytes, 'cleanup.policy': policies } = configs ?? {};
       if (policies === undefined) return null;
       const policy = !policies.includes('compact') ? 'delete' : policies.includes('delete') ? 'both' : 'compact';
-      return { policy, retentionMs: Number(ms) > 0 ? Number(ms) : null };
+      return { policy, retentionMs: Number(ms) > 0 ? Number(ms) : null, hasSizeLimit: Number(bytes) >= 0 };
     },
     offsetsAt: async (place, signal) => {
       const all = [...(await this.#layout(signal)).partitions.keys()];
@@ -354,6 +357,15 @@ class KafkaTopic implements Propagator {
     await Promise.race([this.#transactions.close(), clock.wait(CLOSE_MS, this.#cluster.signal)]).catch(() => {});
     await this.#followers.close();
     await this.#cluster.close();
+  }
+
+  async #countFrom(partition: number, first: number, signal: AbortSignal): Promise<number> {
+    const [end = 0] = await this.#offsetsAt([partition], 'written end', signal);
+    return await offsetsBetween({ first, end }, async (offset) => {
+      for await (const { events } of this.scanPartition(partition, offset, signal, 1))
+        if (events[0] !== undefined) return events[0].offset;
+      return end;
+    });
   }
 
   #offsetsAt(partitions: readonly number[], place: 'start' | 'written end', signal: AbortSignal): Promise<number[]> {

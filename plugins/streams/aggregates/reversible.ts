@@ -76,7 +76,7 @@ const TOP: Reversible = {
     return null;
   },
   result(_, bag, { max }) {
-    const names = bag.range(PLACE, PLACE + PAST_NUMBERS, max).map(([name]) => name.slice(PLACE.length));
+    const names = bag.range(PLACE, PLACE + PAST_NUMBERS, max ?? undefined).map(([name]) => name.slice(PLACE.length));
     return placesOf(names.map((name) => [name.slice(NUMBER_LENGTH), 0 - numberOfText(name)]));
   },
 };

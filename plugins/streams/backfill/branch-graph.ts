@@ -1,42 +1,64 @@
 /**
  * Turns a definition's graph into that of one branch. Each step keeps its name and its position, and those outside get no value.
  *
- * With `from`, a *gate* before each table holds back what the backfill may not replace (E756).
+ * If events are gone, a *gate* before each table holds back the results that lack some, unless they are marked as partial (E756).
  */
 
-import { type Branch, isTotal, type StepFacts } from '../../../core/events/backfill/branch.ts';
-import type { Cutoff } from '../../../core/hooks/backfill-access.ts';
+import type { Branch, StepFacts } from '../../../core/events/backfill/branch.ts';
+import { endOf, overlaps } from '../../../core/events/backfill/losses.ts';
+import type { Cutoff } from '../../../core/events/backfill/proof.ts';
+import type { StateTable } from '../../../core/events/operators/state-table.ts';
+import type { WantedShadow } from '../../../core/hooks/backfill-access.ts';
 import { spanOfId } from '../../operators/window/results.ts';
 import type { Graph, Node } from '../graph.ts';
-import { type Item, isoOf } from '../item.ts';
-import { notePartialTotal } from '../notices/kept-windows.ts';
-import { NOTHING, passed, type Step, type StepPlan } from '../step.ts';
+import type { Item } from '../item.ts';
+import { isPartial, noteLack } from '../partial.ts';
+import { NOTHING, passed, type Step, type StepPlan, type StepState } from '../step.ts';
+import { partOfState, prefixOf } from '../step-state.ts';
+import { tap } from '../steps/stateless.ts';
 
 const UNUSED = { kind: 'filter', plan: { create: () => ({ apply: () => NOTHING }) }, consumers: [] } as const;
 
-export function branchGraphOf(graph: Graph, branch: Branch, cutoff: Cutoff | null): Graph {
+/** @returns also what tells the steps in a new table which events they will lack */
+export function branchGraphOf(graph: Graph, { branch, cutoff, leavesOut }: WantedShadow) {
   const runs = (at: number): boolean => branch.running.includes(branch.graph.steps[at] as StepFacts);
+  const steps: Step[] = [];
   const nodes = graph.nodes.map((node): Node => {
     if (!runs(node.at)) return { ...node, ...UNUSED };
-    const plan = cutoff?.lacksEvents && cutoff.added.includes(node.name) ? lackingPast(node.plan, cutoff) : node.plan;
-    return { ...node, plan, consumers: node.consumers.filter(({ at }) => runs(at)) };
+    const plan = branch.skipsTaps && node.kind === 'tap' ? tap.plan(() => {}) : node.plan;
+    const create: StepPlan['create'] = (setup) => (steps[node.at] = without(plan.create(setup), node, leavesOut));
+    return { ...node, plan: { ...node.plan, create }, consumers: node.consumers.filter(({ at }) => runs(at)) };
   });
   const sources = graph.sources.filter(({ at }) => runs(at));
-  return { ...graph, nodes: cutoff === null ? nodes : withGates(nodes, branch, cutoff), sources };
+  const prepare = (table: StateTable): void => {
+    for (const node of nodes) {
+      const lost = cutoff?.lostInput.get(node.name) ?? [];
+      const state = stateOf(node, table);
+      if (cutoff?.marking.includes(node.name)) noteLack(state, endOf(lost));
+      else for (const [fromMs, toMs] of lost) steps[node.at]?.onLostPast?.(state, { fromMs, toMs: toMs + 1 });
+    }
+  };
+  const replaced = nodes.filter(({ kind, name }) => kind !== 'keep' && branch.stored.some((one) => one.name === name));
+  return {
+    graph: { ...graph, nodes: cutoff === null ? nodes : withGates(nodes, branch, cutoff), sources },
+    prepare,
+    noteLack(table: StateTable, untilMs: number): void {
+      for (const node of replaced) noteLack(stateOf(node, table), untilMs);
+    },
+  };
 }
 
-function lackingPast(plan: StepPlan, { fromMs }: Cutoff): StepPlan {
-  const wholeMs = fromMs + (plan.past?.reachMs ?? Infinity);
-  const create: StepPlan['create'] = (setup) => {
-    const step = plan.create(setup);
-    const apply = step.apply.bind(step);
-    step.apply = (item, scope, side) => {
-      if (item.timeMs < wholeMs) step.onLackedPast?.(scope.state, fromMs);
-      return apply(item, scope, side);
-    };
-    return step;
-  };
-  return { ...plan, create };
+function stateOf(node: Node, table: StateTable): StepState {
+  return partOfState(table, prefixOf({ ...node, generation: 0, isRemoved: false }));
+}
+
+/** Changes the step, so that it releases no result that is left out. */
+function without(step: Step, { name, plan }: Node, leavesOut: WantedShadow['leavesOut']): Step {
+  if (leavesOut === undefined || plan.hasState !== true) return step;
+  const release = step.release?.bind(step) ?? (({ item }) => passed(item));
+  step.release = (result, scope) =>
+    leavesOut({ step: name, id: result.item.id, key: result.item.key }) ? NOTHING : release(result, scope);
+  return step;
 }
 
 /** The gates come last in the list. Values go by the consumers, and a table still has the time of its inputs. */
@@ -54,24 +76,20 @@ function withGates(nodes: readonly Node[], branch: Branch, cutoff: Cutoff): read
   return [...rewired, ...gates];
 }
 
-function gateBefore(table: StepFacts, { graph }: Branch, { fromMs, added, watermarkMs, lacksEvents }: Cutoff): Step {
-  const isAdded = ({ name }: StepFacts): boolean => added.includes(name);
-  const earlier = graph.upTo([table]);
-  const windows = earlier.filter(({ kind }) => kind === 'window');
-  // Such a window's stored result lacks more than the new one does.
-  const takesOpenWindows = windows.every(isAdded);
-  const isPartial = lacksEvents && earlier.some((step) => step.kind !== 'window' && isTotal(step));
-  const takesAnyTime = isAdded(table);
-  const passes = ({ id, timeMs }: Item): boolean => {
-    const span = windows.length === 0 ? null : spanOfId(id);
-    if (span === null) return takesAnyTime || timeMs >= fromMs;
-    return span.startMs >= fromMs || (takesOpenWindows && span.endMs > watermarkMs);
+function gateBefore(table: StepFacts, { graph }: Branch, cutoff: Cutoff): Step {
+  const earlier = graph.upTo(graph.inputsOf(table));
+  const hasWindows = earlier.some(({ kind }) => kind === 'window');
+  // Without such a step, a value comes from one event. Its rank then decides (new-values.ts).
+  const lost = earlier.some(({ past }) => (past?.reachMs ?? 0) > 0) ? (cutoff.lost.get(table.name) ?? []) : [];
+  const passes = (item: Item): boolean => {
+    const span = hasWindows ? spanOfId(item.id) : null;
+    if (isPartial(item)) return true;
+    if ((span?.startMs ?? item.timeMs) < cutoff.keepsBeforeMs) return false;
+    const timeMs = span === null ? item.timeMs : span.endMs - 1;
+    return !overlaps(lost, timeMs, timeMs);
   };
-  return { apply: (item) => (passes(item) ? passed(isPartial ? asPartial(item, fromMs) : item) : NOTHING) };
-}
-
-function asPartial(item: Item, fromMs: number): Item {
-  const marked = { ...item, cause: { ...item.cause, partial: true } };
-  notePartialTotal(marked, { start: isoOf(fromMs), end: isoOf(fromMs), aggregates: [] });
-  return marked;
+  return {
+    apply: (item) => (passes(item) ? passed(item) : NOTHING),
+    applyDrop: (drop) => (passes(drop.item) ? [drop] : NOTHING),
+  };
 }

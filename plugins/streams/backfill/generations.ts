@@ -1,18 +1,21 @@
 /** Moves the steps of a branch to their next generation, in one partition's list of steps (E753). */
 
-import type { Branch } from '../../../core/events/backfill/branch.ts';
-import type { Cutoff, StepMove, SwitchPlan } from '../../../core/hooks/backfill-access.ts';
+import type { StepMove, SwitchPlan, WantedSwitch } from '../../../core/hooks/backfill-access.ts';
+import { makesIds } from '../ids.ts';
 import { type Layout, prefixOf, type StoredStep } from '../step-state.ts';
 
-export function planSwitch(list: Layout, branch: Branch, cutoff: Cutoff | null): SwitchPlan {
+export function planSwitch(list: Layout, { branch, cutoff, round, options }: WantedSwitch): SwitchPlan {
   const names = branch.stored.map(({ name }) => name);
   const isReplaced = ({ name, isRemoved }: StoredStep): boolean => !isRemoved && names.includes(name);
-  // With `from`, a table still has to expire the values that stay.
-  const staysAsItIs = (step: StoredStep): boolean => !isReplaced(step) || (cutoff !== null && step.kind === 'keep');
+  // A table still has to expire the values that stay.
+  const unproven = branch.stored.flatMap(({ name, table }) =>
+    table !== null && cutoff?.tables.has(table) ? name : [],
+  );
+  const staysAsItIs = (step: StoredStep): boolean => !isReplaced(step) || unproven.includes(step.name);
   const next = (step: StoredStep): StoredStep =>
-    staysAsItIs(step) ? step : { ...step, generation: step.generation + 1 };
+    staysAsItIs(step) ? step : { ...step, generation: step.generation + 1, ...(makesIds(step.kind) && { round }) };
   const others = (list.switching ?? []).filter((name) => !names.includes(name));
-  const begun: Layout = { ...list, switching: [...others, ...names] };
+  const begun: Layout = { ...list, switching: [...others, ...names], switchOptions: options };
   const switched: Layout = { ...begun, steps: list.steps.map(next) };
   // A repeat after a crash needs the notes of added steps, so they go last.
   const finished: Layout = {

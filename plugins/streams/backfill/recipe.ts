@@ -2,14 +2,18 @@
 
 import type { Operator, StepContext } from 'threadkeeper/plugin';
 import { StepGraph } from '../../../core/events/backfill/branch.ts';
-import type { BackfillRecipe } from '../../../core/hooks/backfill-access.ts';
+import type { BackfillRecipe, StoredRows } from '../../../core/hooks/backfill-access.ts';
 import { type Graph, layoutOf } from '../graph.ts';
 import { orderedInputsOf } from '../inputs.ts';
 import { operatorOf } from '../operator.ts';
 import { type Layout, prefixOf, recordedLayout, whyUnclear } from '../step-state.ts';
+import { GROUPED_ROWS } from '../steps/group-by.ts';
 import { historyEntryOf } from '../steps/history.ts';
+import { LATEST_ROWS } from '../steps/latest.ts';
 import { branchGraphOf } from './branch-graph.ts';
 import { planSwitch } from './generations.ts';
+
+const ROWS: Partial<Record<string, StoredRows>> = { groupBy: GROUPED_ROWS, combineLatest: LATEST_ROWS };
 
 export function backfillRecipe(graph: Graph): BackfillRecipe<StepContext, Operator> {
   const { nodes, isMerged, clock } = graph;
@@ -20,15 +24,24 @@ export function backfillRecipe(graph: Graph): BackfillRecipe<StepContext, Operat
     graph: new StepGraph(facts),
     isMerged,
     aheadMs: clock?.aheadMs ?? 0,
-    // Each partition has its own state unless they are merged, so no order among them matters.
-    inputs: (now) =>
-      isMerged ? orderedInputsOf(graph, now) : graph.inputs.map((topic) => ({ topic, convert: (event) => event })),
-    operatorOf: (branch, cutoff, context) => operatorOf(branchGraphOf(graph, branch, cutoff), context),
-    listIn({ stored: value, hasHadEvents }, nowMs) {
-      const [stored, wanted] = [value as Layout | undefined, layoutOf(graph)];
-      return (stored && whyUnclear(stored, wanted)) ?? recordedLayout({ stored, hasHadEvents }, wanted, nowMs);
+    outOfOrderMs: clock?.outOfOrderMs ?? 0,
+    inputs: (now) => orderedInputsOf(graph, now),
+    shadowOf(wanted, context) {
+      const { graph: own, ...ofTables } = branchGraphOf(graph, wanted);
+      return { operator: operatorOf(own, context), ...ofTables };
     },
-    planSwitch: (list, branch, cutoff) => planSwitch(list as Layout, branch, cutoff),
+    listIn({ stored: value, statelessRuns, ...past }, nowMs) {
+      const [stored, wanted] = [value as Layout | undefined, { ...layoutOf(graph), statelessRuns }];
+      return (stored && whyUnclear(stored, wanted)) ?? recordedLayout({ stored, ...past }, wanted, nowMs);
+    },
+    planSwitch: (list, wanted) => planSwitch(list as Layout, wanted),
+    rowsOf(list, name) {
+      const step = (list as Layout).steps.find((one) => one.name === name && !one.isRemoved);
+      const rows = step && ROWS[step.kind];
+      if (step === undefined || rows === undefined) return null;
+      const shadowPrefix = prefixOf({ ...step, generation: 0 }) + rows.prefix;
+      return { ...rows, prefix: prefixOf(step) + rows.prefix, shadowPrefix };
+    },
     entryOfWindow(list, { table, key }, window) {
       const name = facts.find((step) => step.table === table)?.name;
       const step = (list as Layout).steps.find((one) => one.name === name && !one.isRemoved);

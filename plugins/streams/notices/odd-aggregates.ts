@@ -1,4 +1,4 @@
-/** Notices a `count` whose function returns `false`, and a `sum` or a `distinct` that never gets a value. */
+/** Notices a `sum` or a `distinct` that never gets a value. */
 
 import { isMissing, type StepContext } from 'threadkeeper/plugin';
 import { Absence, LAST_EVENTS } from '../../../core/events/notices/absence.ts';
@@ -6,7 +6,6 @@ import type { Remark } from '../../../core/events/notices/remarks.ts';
 import type { AggregateRules } from '../../operators/window/aggregates.ts';
 import { distinctPiece } from '../../operators/window/distinct.ts';
 import type { TimedValue } from '../../operators/window/windows.ts';
-import { Sightings } from './sightings.ts';
 
 const HAS_VALUE: Readonly<Record<string, (part: unknown) => boolean>> = {
   sum: (part) => !isMissing(part),
@@ -21,24 +20,17 @@ interface Rule {
 }
 
 export class OddAggregates {
-  readonly #counts: readonly Rule[];
-  readonly #falseCounts: Sightings;
   /** The rules that have had no value yet. */
   readonly #empty: Map<Rule, Absence>;
   readonly #announce: (() => void) | undefined;
 
   constructor(aggregates: AggregateRules, context: StepContext) {
     const rules = Object.entries(aggregates).flatMap(([name, { by, of }]) => (of === null ? [] : { name, by, of }));
-    this.#counts = rules.filter(({ by }) => by === 'count');
-    this.#falseCounts = new Sightings('count-of-false', context);
     this.#empty = new Map(rules.filter(({ by }) => by in HAS_VALUE).map((rule) => [rule, new Absence()]));
     this.#announce = context.followNotices?.(this);
   }
 
   see(value: Pick<TimedValue, 'part'>): void {
-    for (const { name, of } of this.#counts)
-      if (value.part(of) === false)
-        this.#falseCounts.add(name, () => `its count ${name} also counts the values for which of returns false`);
     if (this.#empty.size > 0) this.#seeEmpty(value);
   }
 

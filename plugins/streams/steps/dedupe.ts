@@ -5,7 +5,6 @@ import { asKey } from '../../../core/events/envelope/parts.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { DEDUPE_EFFECTS, DEDUPE_MOVES, Duplicates, identityOfEntry } from '../../operators/shared/duplicates.ts';
 import { contextOf, type Item } from '../item.ts';
-import { UnsortedPast } from '../notices/unsorted-past.ts';
 import { NAME_OPTION, NOTHING, passed, SPAN, type StepKind, userFunction, validated } from '../step.ts';
 import { checkStorable } from '../stored.ts';
 import { digestOf, Twins } from './twins.ts';
@@ -26,15 +25,13 @@ export const dedupe = {
       hasState: true,
       past: { reachMs: withinMs },
       comparesIds: identityOf === null,
-      create(setup) {
-        const { context, parents } = setup;
+      create({ context, parents }) {
         const { log } = context;
         const twins = identityOf === null ? Twins.after(parents, context) : null;
         const definition = new StateDefinition({ options: { withinMs }, effects: DEDUPE_EFFECTS, log });
         const duplicates = new Duplicates({ withinMs, keysMax: Infinity }, log);
         const checkPartition = partitionCheck(log, 'key and identity', 'duplicates pass');
         const warnAbsent = warnOnce(log);
-        const past = new UnsortedPast(setup);
         return {
           apply(item, scope) {
             const own = identityOf === null ? [item.cause.source, item.id] : identityOf(item.value, contextOf(item));
@@ -47,7 +44,6 @@ export const dedupe = {
             }
             const identity = identityIn(item, own);
             checkPartition(identity, scope.partition);
-            past.see(item);
             definition.record(scope.state);
             const digest = twins === null ? undefined : digestOf(item);
             if (!duplicates.add(identity, item.timeMs, scope, digest)) return NOTHING;

@@ -11,6 +11,7 @@
 import { fields, type StateStore, timeKey } from 'threadkeeper/plugin';
 import { DUE_MAX, firstKeyIn, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { DELETION_MS, wins } from '../../../core/events/state/kept-values.ts';
+import type { StoredRows } from '../../../core/hooks/backfill-access.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import type { AggregateRules } from '../../operators/window/aggregates.ts';
@@ -23,10 +24,11 @@ import {
   removeMember,
   withGroupEntries,
 } from '../aggregates/groups.ts';
+import { shapeOf } from '../changed-steps.ts';
 import { contextOf, type Item, isoOf } from '../item.ts';
-import { LostRows } from '../notices/lost-rows.ts';
 import { OddAggregates } from '../notices/odd-aggregates.ts';
 import {
+  type Drop,
   NAME_OPTION,
   NOTHING,
   type Output,
@@ -80,6 +82,7 @@ export const groupBy = {
     return {
       ...validated(OPTIONS, options),
       hasState: true,
+      shape: shapeOf(Object.entries(groups.aggregates)),
       gathers: true,
       emitsTotals: true,
       create: (setup): Step => new GroupedTable(groupOf, groups, setup),
@@ -87,16 +90,23 @@ export const groupBy = {
   },
 } satisfies StepKind;
 
+export const GROUPED_ROWS: StoredRows = {
+  prefix: ROW,
+  isNewer(stored, other) {
+    const { rankMs, untilMs } = stored as Row;
+    return other === undefined ? untilMs === undefined : rankMs > (other as Row).rankMs;
+  },
+};
+
 class GroupedTable implements Step {
   readonly tidies = true;
   readonly #groupOf: UserFunction;
   readonly #groups: Groups;
   readonly #setup: StepSetup;
-  readonly #discarded: string | null;
+  readonly #discarded: StepSetup['discarded'];
   readonly #rowsAheadMs: number | null;
   readonly #refusalOf: BytesGuard;
   readonly #oddities: OddAggregates;
-  readonly #lostRows: LostRows;
   readonly #definition: StateDefinition<{ aggregates: AggregateRules }>;
 
   constructor(groupOf: UserFunction, groups: Groups, setup: StepSetup) {
@@ -108,7 +118,6 @@ class GroupedTable implements Step {
     this.#rowsAheadMs = setup.rowsAheadMs ?? null;
     this.#refusalOf = bytesGuard(setup);
     this.#oddities = new OddAggregates(groups.aggregates, context);
-    this.#lostRows = new LostRows(setup, rowOf);
     const options = { aggregates: groups.aggregates };
     this.#definition = new StateDefinition({ options, effects: { aggregates: RULE_EFFECTS }, log: context.log });
   }
@@ -118,7 +127,6 @@ class GroupedTable implements Step {
     if (item.key === '') return withoutKey(item, this.#discarded);
     const refusal = this.#refusalOf(item);
     if (refusal !== null) return refusal;
-    this.#lostRows.checkDropped(state);
     this.#recordOptions(state);
     // The user's functions may change the item's time.
     const { timeMs } = item;
@@ -132,9 +140,12 @@ class GroupedTable implements Step {
     return results;
   }
 
+  applyDrop({ item }: Drop, scope: StepScope): readonly Output[] {
+    return this.apply(item, scope);
+  }
+
   takeDue(scope: StepScope): readonly Output[] {
     const { state, tickAgain } = scope;
-    this.#lostRows.checkDropped(state);
     const times = new GroupTimes(scope, this.#rowsAheadMs);
     const mayHaveMore = forgetDue(scope, times, DUE_MAX);
     const touched = new Set(takeBackErased(state));
@@ -172,7 +183,6 @@ class GroupedTable implements Step {
       item.value === null ? { rankMs, untilMs: Math.floor(nowMs) + DELETION_MS } : this.#joined(item, state);
     const hasLeft = before?.in !== undefined && removeMember(state, before.in.group, before.in.member);
     setRow(state, key, before, after);
-    this.#lostRows.onReplaced(before, after);
     return [hasLeft ? before.in?.group : undefined, after.in?.group].filter((group) => group !== undefined);
   }
 

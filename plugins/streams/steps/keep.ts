@@ -15,11 +15,13 @@ import {
   type KeptValue,
   mayBeTooLarge,
   NO_RANK,
+  windowName,
 } from '../../../core/events/state/kept-values.ts';
 import { type Item, ownItem, withOwnValue, withValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
-import { partialLabelIn, watchEarlyHops } from '../notices/kept-windows.ts';
+import { isPartial } from '../partial.ts';
 import {
+  type Drop,
   type LazyResult,
   leaving,
   NAME_OPTION,
@@ -33,31 +35,43 @@ import {
   withoutKey,
 } from '../step.ts';
 import { storable } from '../stored.ts';
+import { EarlierResults, keyOfEarlierResult } from './earlier-results.ts';
 import { History, keyOfHistoryEntry, spanOf } from './history.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
+import { lowestRankAfter, type Origin } from './origin.ts';
 import { objectIn } from './rules.ts';
 import { bytesGuard } from './undecoded.ts';
 
 const OPTIONS = fields({ ...NAME_OPTION, ...TTL_OPTION, historyMs: optional(number(SPAN)) });
 
-/** The nearest step before it that is no `map`, `filter` or `tap`. */
-export interface Origin {
-  readonly kind: string;
-  readonly args: readonly unknown[];
+/** What the step keeps track of in its state. */
+interface KeepParts {
+  readonly times: KeyTable | null;
+  readonly history: History | null;
+  readonly earlier: EarlierResults | null;
 }
 
 /** With a `ttlMs`, the step notes the times of the values, and deletes an expired one. */
 export const keep = {
   isEnd: true,
-  entries: { keyOfEntry: (name) => keyOfHistoryEntry(name) ?? KEY_TABLE_ENTRIES.keyOfEntry(name) },
+  entries: {
+    keyOfEntry: (name) => keyOfHistoryEntry(name) ?? keyOfEarlierResult(name) ?? KEY_TABLE_ENTRIES.keyOfEntry(name),
+  },
   plan(options: unknown, origin: Origin | undefined) {
     const { name, ttlMs, historyMs } = validated(OPTIONS, options);
     const history = historyMs === null ? null : new History(historyMs, hasSessions(origin));
+    const fallsBack = origin?.kind === 'window' && origin.isFiltered;
     return {
       name,
       table: { name: name ?? '', hasHistory: history !== null, ...(history !== null && zoneOf(origin)) },
-      hasState: ttlMs !== null || history !== null,
-      create: (setup) => keepStep(name ?? '', ttlMs === null ? null : new KeyTable(ttlMs), history, setup),
+      keeps: { historyMs, ttlMs },
+      hasState: ttlMs !== null || history !== null || fallsBack,
+      create(setup) {
+        const times = ttlMs === null ? null : new KeyTable(ttlMs);
+        const rules = fallsBack && { changesForMs: changesForMs(setup), ttlMs: ttlMs ?? Infinity };
+        const earlier = rules ? new EarlierResults(rules, lowestRankAfter(origin)) : null;
+        return keepStep(name ?? '', { times, history, earlier }, setup);
+      },
     };
   },
 } satisfies StepKind;
@@ -78,9 +92,17 @@ function zoneOf(window: Origin | undefined): Pick<KeptTableOutline, 'timezone'> 
   return timezone === 'UTC' ? {} : { timezone: typeof timezone === 'string' ? timezone : null };
 }
 
-function keepStep(table: string, times: KeyTable | null, history: History | null, setup: StepSetup): Step {
+/** Of the window before it. */
+function changesForMs({ parents: [parent] }: Pick<StepSetup, 'parents'>): number {
+  if (parent === undefined) return 0;
+  if (parent.kind !== 'window') return changesForMs(parent);
+  return Math.max(parent.keeping?.historyMs ?? 0, parent.plan.past?.lateMs ?? 0);
+}
+
+function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
+  const { times, history, earlier } = parts;
   const { name, context, discarded } = setup;
-  const [refusalOf, watchHops] = [bytesGuard(setup), history === null ? watchEarlyHops(setup) : null];
+  const refusalOf = bytesGuard(setup);
   const place = `${context.pipeline}/${name}`;
   const kept = (item: Item, change?: HistoryChange) =>
     leaving({ event: item.cause, topic: null, kept: new KeptItem(table, item, place, change) });
@@ -90,17 +112,22 @@ function keepStep(table: string, times: KeyTable | null, history: History | null
     if (item.key === '') return withoutKey(item, discarded);
     const refusal = refusalOf(item);
     if (refusal !== null) return refusal;
-    watchHops?.(item);
     times?.put(scope.state, item.key, null, item.timeMs);
     // `scan` has already checked a draft that it lends.
     const own = item.lent === undefined ? withValue(item, storable(item.value, 'the value')) : item;
+    earlier?.add(own, scope.state);
     return kept(own, history?.add(item.key, spanOf(item), scope));
+  };
+  const applyDrop = ({ item, fromMs }: Drop, scope: StepScope): readonly Output[] => {
+    if (fromMs === -Infinity) return apply(item, scope);
+    const removal = new KeptItem(table, item, place, history?.add(item.key, spanOf(item), scope));
+    Object.assign(removal, { fromMs, earlier: earlier?.remove(item, scope) });
+    return leaving({ event: item.cause, topic: null, kept: removal });
   };
   // Every output needs an event. For a kept value, nothing reads it.
   const { cause: unread } = ownItem(context, 'kept', { value: null, key: '', timeMs: 0, id: name });
   const applyLazy = (result: LazyResult, scope: StepScope): readonly Output[] => {
     const { key, timeMs, window } = result;
-    watchHops?.(result);
     times?.put(scope.state, key, null, timeMs);
     const change = window === null ? undefined : history?.addEarly(key, window, scope);
     return leaving({ event: unread, topic: null, kept: new KeptResult(table, result, place, change) });
@@ -108,19 +135,29 @@ function keepStep(table: string, times: KeyTable | null, history: History | null
   const ofTimes = times?.members('time of the kept value');
   return {
     ...ofTimes,
-    ...(history !== null && {
+    ...((history !== null || earlier !== null) && {
       outlook(state) {
-        const dueMs = Math.min(history.dueMs(state), ofTimes?.outlook?.(state)?.dueMs ?? Infinity);
+        const ofResults = Math.min(history?.dueMs(state) ?? Infinity, earlier?.dueMs(state) ?? Infinity);
+        const dueMs = Math.min(ofResults, ofTimes?.outlook?.(state)?.dueMs ?? Infinity);
         return { dueMs, pending: NOT_PENDING, spanMs: 0 };
       },
     }),
     apply,
     applyLazy,
+    applyDrop,
+    markPartial({ key, startMs, endMs }) {
+      const marks = { name: windowName(startMs, endMs), rankMs: endMs - 1 };
+      return expiry(key, endMs - 1, NO_RANK, { window: null, drops: [], marks });
+    },
     release: ({ item }, scope) => apply(item, scope),
-    takeDue: (scope) => [
-      ...(times?.expire(scope) ?? []).flatMap(({ key, atMs }) => expiry(key, atMs, EXPIRY_RANK)),
-      ...(history?.expire(scope) ?? []).flatMap((one) => expiry(one.key, one.atMs, NO_RANK, one.history)),
-    ],
+    takeDue(scope) {
+      const expired = times?.expire(scope) ?? [];
+      earlier?.settle(scope, expired);
+      return [
+        ...expired.flatMap(({ key, atMs }) => expiry(key, atMs, EXPIRY_RANK)),
+        ...(history?.expire(scope) ?? []).flatMap((one) => expiry(one.key, one.atMs, NO_RANK, one.history)),
+      ];
+    },
   };
 }
 
@@ -149,8 +186,8 @@ class KeptItem implements KeptValue {
     return this.#item.lent?.read() ?? this.#item.value;
   }
 
-  get partial(): string | undefined {
-    return partialLabelIn(this.#item);
+  get partial(): boolean {
+    return isPartial(this.#item);
   }
 
   toEvent(): CloudEvent {

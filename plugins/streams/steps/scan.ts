@@ -8,7 +8,6 @@
 
 import { fields, partitionCheck } from 'threadkeeper/plugin';
 import { asOf, contextOf, withValue } from '../item.ts';
-import { UnsortedPast } from '../notices/unsorted-past.ts';
 import { Seed } from '../seed.ts';
 import { NAME_OPTION, passed, type StepKind, userFunction, validated } from '../step.ts';
 import { type Add, addToDraft } from './drafts.ts';
@@ -27,10 +26,9 @@ export const scan = {
     return {
       name,
       hasState: true,
-      create(setup) {
-        const { context, isOnlyKept } = setup;
+      create({ context, isOnlyKept }) {
         const checkPartition = partitionCheck(context.log, 'key', 'each partition has its own total');
-        const [order, past] = [new MixedOrder(context), new UnsortedPast(setup)];
+        const order = new MixedOrder(context);
         return {
           ...totals.members('total'),
           apply(item, { state, partition }) {
@@ -41,10 +39,7 @@ export const scan = {
             const drafted = isOnlyKept && key !== '' ? addToDraft(add, seed.orStored(before), item, state) : null;
             const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
             const newestMs = totals.put(state, key, drafted === null ? seed.storable(total) : total, timeMs);
-            if (newestMs > timeMs) {
-              order.onOlderValue();
-              past.onOlderValue();
-            }
+            if (newestMs > timeMs) order.onOlderValue();
             const next = asOf(withValue(item, total), newestMs);
             return passed(drafted?.lent ? { ...next, lent: drafted.lent } : next);
           },

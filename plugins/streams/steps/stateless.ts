@@ -3,14 +3,13 @@
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { contextOf, fromSide, type Item, ItemContext, keepsRecord, withKey, withValue } from '../item.ts';
 import {
-  NOTHING,
   type Output,
+  passDrop,
   passed,
   type Step,
   type StepKind,
   type StepPlan,
   synchronous,
-  type UserFunction,
   userFunction,
 } from '../step.ts';
 
@@ -21,31 +20,16 @@ export function stateless(apply: Step['apply']): StepPlan {
   return { create: () => ({ apply }) };
 }
 
-export const filter = {
-  keepsType: true,
-  plan(given: unknown) {
-    const accepts = userFunction(given, 'its argument');
-    return { create: () => filterStep(accepts) };
-  },
-} satisfies StepKind;
-
-function filterStep(accepts: UserFunction): Step {
-  const listeners: ((item: Item) => void)[] = [];
-  return {
-    apply(item) {
-      if (accepts(item.value, contextOf(item))) return passed(item);
-      for (const listener of listeners) listener(item);
-      return NOTHING;
-    },
-    watchDrops: (listener) => void listeners.push(listener),
-  };
+/** A step that only changes or looks at a value. Its function does not get those that a filter has dropped. */
+function passingDrops(apply: Step['apply']): StepPlan {
+  return { create: () => ({ apply, applyDrop: passDrop }) };
 }
 
 export const map = {
   keepsType: true,
   plan(given: unknown) {
     const change = userFunction(given, 'its argument');
-    return stateless((item) => {
+    return passingDrops((item) => {
       const value = change(item.value, contextOf(item));
       return passed(keepsRecord(item, value) ? item : withValue(item, value));
     });
@@ -56,7 +40,7 @@ export const tap = {
   keepsType: true,
   plan(given: unknown) {
     const look = userFunction(given, 'its argument');
-    return stateless((item) => {
+    return passingDrops((item) => {
       look(item.value, contextOf(item));
       return passed(item);
     });

@@ -13,7 +13,7 @@ import type { BatchCache, Cached, CacheKind, StateStore } from '../../../core/ev
 import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import type { TimedEntry } from '../../../core/events/operators/time-index.ts';
 import { type Item, inheritedBy } from '../item.ts';
-import { NOTHING, type Output, type StepScope, type StepSetup, type StepState } from '../step.ts';
+import { NOTHING, type Output, type Result, type StepScope, type StepSetup, type StepState } from '../step.ts';
 import { storedValue, valueIn } from '../stored.ts';
 import { HeldKeys, WAITING_VALUES } from './held-keys.ts';
 import { firstValueOf, type GroupHead, headAfter, isGroupHead, putCursor, putInGroups } from './value-groups.ts';
@@ -42,23 +42,20 @@ export class WaitingValues {
 
   /** @throws TypeError for a value that cannot be stored */
   add(given: Item, scope: StepScope): void {
-    const stored = storedValue(given.value, 'the value');
-    const { key, timeText, id } = given;
-    const timeMs = Math.round(given.timeMs);
-    const rankMs = given.rankMs === given.timeMs ? timeMs : given.rankMs;
-    // The same as the table would give back.
-    const item = {
-      value: valueIn(stored),
-      key,
-      timeMs,
-      timeText,
-      rankMs,
-      id,
-      cause: inheritedBy(given),
-      isOriginal: true,
-    };
+    const item = storableItem(given);
     const mayMove = this.#mayHaveOutage(scope.state);
-    this.#queueIn(scope.state).add(item, mayMove ? turnMsOf(timeMs, scope) : timeMs);
+    this.#queueIn(scope.state).add(item, mayMove ? turnMsOf(item.timeMs, scope) : item.timeMs);
+  }
+
+  /** Like `add` and `take` together, for a value that is due before all others. Null if a key is held. @throws like `add` */
+  pass(given: Item, scope: StepScope): Result | null {
+    const { state } = scope;
+    if (this.heldIn(state) !== null) return null;
+    const item = storableItem(given);
+    this.#tried.add(state);
+    const waitAlone = (error: unknown) =>
+      this.#keep({ timeMs: item.timeMs, number: this.#queueIn(state).takeNumber(), item }, error, scope);
+    return { type: 'result', item, waitAlone };
   }
 
   /** After a start, no key is held until a value is tried again. Without an outage, a late value keeps its own turn. */
@@ -134,6 +131,15 @@ export class WaitingValues {
   }
 }
 
+/** The same as the table would give back. @throws TypeError for a value that cannot be stored */
+function storableItem(given: Item): Item {
+  const value = valueIn(storedValue(given.value, 'the value'));
+  const { key, timeText, id } = given;
+  const timeMs = Math.round(given.timeMs);
+  const rankMs = given.rankMs === given.timeMs ? timeMs : given.rankMs;
+  return { value, key, timeMs, timeText, rankMs, id, cause: inheritedBy(given), isOriginal: true };
+}
+
 /**
  * A late value goes after the values that would have left before it came, if their target had been there.
  * Only the table can tell, because no key is held after a restart.
@@ -164,7 +170,11 @@ class Queue implements Cached {
 
   add(item: Item, timeMs: number): void {
     const bytes = WAITING_BYTES + bytesOf(item.value) + (item.cause.data_base64?.length ?? 0);
-    this.#insert({ timeMs, number: this.#next++, item, bytes });
+    this.#insert({ timeMs, number: this.takeNumber(), item, bytes });
+  }
+
+  takeNumber(): number {
+    return this.#next++;
   }
 
   /** Queues the value that follows this one in its group. */

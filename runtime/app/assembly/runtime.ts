@@ -208,6 +208,9 @@ export class Runtime extends CoordinatedOperations {
   /**
    * Observes the events published to a pipeline's topic from now on, in order within each partition. Hot, without
    * replay. Completes on close. Missed events are reported as a gap.
+   *
+   * An event that the topic drops as a duplicate does not arrive. It also completes if a reload removes the topic.
+   * Subscribers share one reader, and all get an event before any gets the next, as with a `Subject`.
    * @throws RangeError for an unknown topic
    */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
@@ -280,6 +283,9 @@ export class Runtime extends CoordinatedOperations {
 
   /**
    * The durable event log, with its topics, groups and placement. It loads on first use and closes with the runtime.
+   *
+   * `growTopic(name, partitions)` adds partitions. `deleteTopic(name)` removes a topic with its files and offsets, and
+   * fails while a pipeline uses it or one of its groups has members.
    * @throws RangeError with an external ensemble (`ensemble.connect`)
    */
   async eventLog(): Promise<EventLog> {
@@ -322,6 +328,10 @@ export class Runtime extends CoordinatedOperations {
    *
    * A rejection is logged and becomes the observable's error; the next subscription gets that event again. After a rejection or an
    * unsubscribe, and in a stop, running work ends and is committed first. A stop completes the observable.
+   *
+   * An app subscribes to a group once, so use `share()` for several subscribers. `work` has no timeout, but the log and
+   * `stuckGroups` in `status` name an event that fails or takes 10 seconds. It reads ahead by 256 events, or by twice
+   * what its calls take at once.
    * @throws TypeError or RangeError for invalid options
    */
   consume<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined = undefined>(

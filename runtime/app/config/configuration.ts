@@ -73,7 +73,7 @@ export const SECTIONS = {
   propagator: derived(step(STEP_SETTINGS)),
   /** Topics by name, with options that mean the same for `log` and `kafka`. A pipeline's topic needs no entry. */
   topics: record(written(TOPIC_SETTINGS), plainName()),
-  /** What produces and handles events. An item can also be the path of a module that exports a definition from `definePipeline`. */
+  /** What produces and handles events. An item can also be the path of a module that exports a stream from `definePipeline`. */
   pipelines: list(orPath(inPlace(written(PIPELINE_SETTINGS), {}))),
   /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
@@ -211,7 +211,7 @@ interface AppPipeline
 export function defineConfig(config: Configuration): Configuration;
 /** The same for the configuration of an app. */
 export function defineConfig(config: AppConfiguration): AppConfiguration;
-/** The same for one whose `pipelines` lists definitions from `definePipeline`, or the paths of their modules. */
+/** The same for one whose `pipelines` lists streams from `definePipeline`, or the paths of their modules. */
 export function defineConfig<Given extends WithDefinitions>(config: Given): Given;
 export function defineConfig(config: WithDefinitions): WithDefinitions {
   return config;

@@ -126,7 +126,9 @@ function useIn(entry: unknown): string | Plugin | null {
 async function definitionOf(use: string | Plugin, place: Place): Promise<Definition> {
   const plugin = typeof use === 'string' ? await importDefinition(use, place) : use;
   if (isPlugin(plugin) && plugin.outline !== undefined) return { name: plugin.name, use, outline: plugin.outline };
-  throw new TypeError('its default export is something else');
+  const entry = isPlugin(plugin) && typeof use === 'string' && `{ "name": …, "topic": …, "handler": "${use}" }`;
+  const advice = entry ? `. List a job, a workflow or a handler as ${entry}` : '';
+  throw new TypeError(`its default export is something else${advice}`);
 }
 
 /** The entry keeps the path as it is written, so that the value of a variable is not stored. */

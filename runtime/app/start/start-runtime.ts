@@ -34,7 +34,7 @@ import { checkInlineData, DATA_DIR_VARIABLE, inlineEnvironment } from './inline-
 /** The options of `start`. */
 export interface StartOptions {
   /**
-   * The configuration file, or each server's zoo.cfg. By default, it is searched for as docs/reference/configuration.md
+   * The configuration file, or each server's zoo.cfg. By default, it is searched for as docs/configuration.md
    * describes.
    */
   readonly file?: string | readonly string[];

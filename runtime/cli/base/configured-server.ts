@@ -52,7 +52,11 @@ export async function configuredProcess(): Promise<ProcessName> {
 }
 
 function processIn(loaded: LoadedConfig | null): ProcessName {
-  return (loaded === null ? null : appOf(loaded)) ?? processOf(loaded?.config.ensemble ?? null);
+  if (loaded === null) return processOf(null);
+  const name = appOf(loaded) ?? processOf(loaded.config.ensemble);
+  // Nothing shows that the user has a port: an app may be starting here, or may never have started.
+  const isGuess = typeof name === 'object' && 'port' in name && loaded.origins['ensemble.clientPort'] === 'default';
+  return isGuess && name.port === CLIENT_PORT ? { ...name, appFolder: projectOf(process.cwd()) } : name;
 }
 
 /** An app has no port unless one is set, and its code may name a data directory that no file does. Null: there is no such app. */

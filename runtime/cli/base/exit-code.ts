@@ -1,4 +1,4 @@
-/** The exit codes of all commands. Scripts rely on them (docs/reference/command-line.md). */
+/** The exit codes of all commands. Scripts rely on them (docs/appendix/commands.md). */
 export const ExitCode = {
   ok: 0,
   failure: 1,

@@ -19,7 +19,6 @@ import { readSecurity } from '../../ensemble/settings.ts';
 import { systemClock } from '../../events/shared/seams.ts';
 import { type Finding, lintPipelines, problemFinding } from '../../pipelines/base/config/lint.ts';
 import { ExitCode } from '../base/exit-code.ts';
-import { starterAppIn } from '../base/starter-app.ts';
 import { namedProcess, type ProcessFlags } from '../base/stopped-process.ts';
 import { compareConfig } from './compare.ts';
 
@@ -99,9 +98,6 @@ async function lint(files: readonly string[], flags: ProcessFlags): Promise<Lint
   const seams = { clock: systemClock, random: Math.random, log };
   const written = withPlaceholders(config, loaded.placeholders);
   const linted = await lintPipelines({ config, written, problems, origin, directory, seams });
-  // An app feeds its topics itself.
-  const isApp = loaded.adjust !== undefined || starterAppIn(directory) !== undefined;
-  const pipelines = linted.filter(({ code }) => code !== 'unfed-topic' || !isApp);
   // With errors, some pipelines could only seem to be missing.
   const isComparable = problems.length === 0 && (file === null || kindOfFile(file) !== 'zoo.cfg');
   const stored =
@@ -111,7 +107,7 @@ async function lint(files: readonly string[], flags: ProcessFlags): Promise<Lint
     : [];
   return {
     file,
-    findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings, ...hints],
+    findings: [...security, ...linted, ...stored, ...exposures, ...fileWarnings, ...hints],
     steps: config.pipelines.flatMap((one) => {
       const steps = definedSteps(one) ?? [];
       return steps.length === 0 ? [] : [[one.name, steps] as const];

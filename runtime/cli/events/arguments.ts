@@ -6,11 +6,10 @@
 import { InvalidArgumentError } from 'commander';
 import { checkFilter, type RedriveFilter } from '../../../core/events/results/redrive.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
-import { parseTime } from '../../../core/kit/written-time.ts';
+import { parseTime, timeAgo } from '../../../core/kit/written-time.ts';
 import type { StartPosition } from '../../events/topics.ts';
 
-const AGE = /^(\d{1,9})(ms|s|m|h|d)$/;
-const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+const DAY_MS = 86_400_000;
 const CENTURY_MS = Date.parse('2000-01-01');
 
 export const PLACE_HELP =
@@ -46,14 +45,8 @@ export function parseTimeOrAge(text: string, nowMs: number): number {
   return Math.floor(timeAgo(text, nowMs) ?? parseEventTime(text, nowMs));
 }
 
-/** Null unless the text is an age, such as `15m`. */
-function timeAgo(text: string, nowMs: number): number | null {
-  const [, count, unit] = AGE.exec(text) ?? [];
-  return count !== undefined && isUnit(unit) ? Math.max(0, nowMs - Number(count) * UNIT_MS[unit]) : null;
-}
-
 function isUnixMs(number: number, nowMs: number): boolean {
-  return number >= CENTURY_MS && number <= nowMs + UNIT_MS.d;
+  return number >= CENTURY_MS && number <= nowMs + DAY_MS;
 }
 
 /** @throws InvalidArgumentError with the reason */
@@ -63,10 +56,6 @@ function timeOf(text: string): number {
   } catch (error) {
     throw new InvalidArgumentError(`expected ${PLACE_HELP}: ${messageOf(error)}`);
   }
-}
-
-function isUnit(text: string | undefined): text is keyof typeof UNIT_MS {
-  return text !== undefined && Object.hasOwn(UNIT_MS, text);
 }
 
 const FILTER_FIELDS = ['type', 'key', 'id', 'plugin', 'cause', 'since', 'until'] as const;

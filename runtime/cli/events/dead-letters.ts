@@ -3,7 +3,7 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { RedriveFilter } from '../../../core/events/results/redrive.ts';
 import { countText } from '../../../core/kit/findings/finding.ts';
-import type { LettersReport } from '../../app/api/requests/pipeline-requests.ts';
+import type { LettersReport } from '../../app/api/requests/letter-requests.ts';
 import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import { type AskFlags, ask, asking, askStream, printAnswer } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';

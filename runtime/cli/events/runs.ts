@@ -156,7 +156,9 @@ export async function cancelRuns(
     try {
       // You have confirmed a count. As long as one request can name those runs, no others join them.
       const isByFilter = canDecide && keys.length > CHANGES_AT_ONCE;
-      if (isByFilter) ({ cancelled, stored = 0 } = await ask(client, 'runs.cancelAll', { ...filter, prefix }));
+      // Without a question, it covers all earlier starts, also those that get their start times only now.
+      const all = { ...filter, prefix, ...(yes && { untilMs: null }) };
+      if (isByFilter) ({ cancelled, stored = 0 } = await ask(client, 'runs.cancelAll', all));
       while (!isByFilter && keys.length > 0) {
         const changed = await ask(client, 'runs.cancel', { ...filter, keys: keys.splice(0, CHANGES_AT_ONCE) });
         cancelled += changed.cancelled;

@@ -4,6 +4,7 @@ import type { Entry } from '../../../core/events/entries/entries.ts';
 import type { EntryPage } from '../../../core/events/entries/stored-entries.ts';
 import type { LabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
+import type { MarkedValue } from '../../../core/events/state/partial-mark.ts';
 import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../core/events/state/state-pages.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { perform } from '../../app/calls/link/admin-calls.ts';
@@ -97,19 +98,23 @@ async function printHistory(pipeline: string, key: string | undefined, flags: Ke
       (page) => perform(client, 'historyOf', { ...request, after: page.after, limit: page.limit }),
       { limit: limit + 1 },
     );
-    const found: { start: string; end: string; value: unknown }[] = [];
-    for await (const { name, value } of pages) {
+    const found: (MarkedValue & { start: string; end: string })[] = [];
+    for await (const { name, ...marked } of pages) {
       const [start = '', end = ''] = name.split('/');
-      found.push({ start, end, value });
+      found.push({ start, end, ...marked });
     }
     printRows(
       found,
       flags,
-      { heads: ['start', 'end', 'value'], cells: ({ start, end, value }) => [start, end, JSON.stringify(value)] },
+      { heads: ['start', 'end', 'value'], cells: ({ start, end, ...marked }) => [start, end, valueText(marked)] },
       'choose a range with --from and --to',
     );
     return ExitCode.ok;
   });
+}
+
+function valueText({ value, partial }: { readonly value: unknown; readonly partial?: true | undefined }): string {
+  return `${JSON.stringify(value) ?? '-'}${partial ? ' (partial)' : ''}`;
 }
 
 function hasSelection({ key, prefix, after, where }: KeyFlags): boolean {
@@ -131,7 +136,8 @@ async function printKey(pipeline: string, key: string, flags: KeyFlags): Promise
     for (const table of hasState ? [pipeline, ...tables] : tables) {
       const kind = table.includes('/') ? `value in ${table}` : 'state of the handler';
       for await (const one of statesOf(client, table, { prefix: key, limit: 1 }))
-        if (one.key === key && one.state !== undefined) all.push({ kind, value: one.state });
+        if (one.key === key && one.state !== undefined)
+          all.push({ kind: one.partial ? `${kind}, partial` : kind, value: one.state });
     }
     const cells = all.map(({ operator = '-', kind, name, start = '-', end = '-', value }) =>
       [operator, name === undefined ? kind : `${kind} ${JSON.stringify(name)}`, start, end, JSON.stringify(value)].map(
@@ -161,10 +167,10 @@ async function printStates(pipeline: string, flags: KeyFlags): Promise<number> {
       flags,
       {
         heads: ['key', ...(hasLabels ? ['labels'] : []), 'state'],
-        cells: ({ key, state, labels = {} }) => [
+        cells: ({ key, state, partial, labels = {} }) => [
           key,
           ...(hasLabels ? [labelsText(labels)] : []),
-          JSON.stringify(state) ?? '-',
+          valueText({ value: state, partial }),
         ],
       },
       `continue with --after ${JSON.stringify(found[flags.limit - 1]?.key)}`,

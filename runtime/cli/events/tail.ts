@@ -13,6 +13,8 @@ const LAST_SHOWN = 10;
 
 interface TailFlags extends AskFlags {
   readonly from?: StartPosition;
+  readonly to?: StartPosition;
+  readonly key?: string;
   readonly partition?: number;
   /** With `from`, the most events to print; without, how many of the last events. */
   readonly n?: number;
@@ -21,13 +23,13 @@ interface TailFlags extends AskFlags {
 
 /** Prints what can be read. @returns 1 if some events could not be read */
 export async function tailEvents(topic: string, flags: TailFlags): Promise<number> {
-  const { clientPort, from, partition, n, follow, json } = flags;
+  const { clientPort, from, to, key, partition, n, follow, json } = flags;
   return await asking(clientPort, async (client) => {
     const where = from === undefined ? { last: n ?? LAST_SHOWN } : { from };
     let left = from === undefined ? Infinity : (n ?? Infinity);
     let exitCode: number = ExitCode.ok;
     if (left === 0) return exitCode;
-    for await (const piece of askStream(client, 'events.tail', { topic, ...where, partition, follow })) {
+    for await (const piece of askStream(client, 'events.tail', { topic, ...where, to, key, partition, follow })) {
       if (piece.type === 'problem') {
         console.error(`threadkeeper: ${piece.problem}`);
         exitCode = ExitCode.failure;

@@ -27,8 +27,7 @@ interface ZnodeContent {
 
 /** A change to one znode. */
 export type ZnodeChange =
-  | Tagged<'created' | 'changed', ZnodeContent>
-  | Tagged<'deleted', { path: string; data: null; version: null }>;
+  Tagged<'created' | 'changed', ZnodeContent> | Tagged<'deleted', { path: string; data: null; version: null }>;
 
 /** The changes that one commit made to what you follow. A multi is one commit, with its changes in order. */
 export interface ZnodeCommit {

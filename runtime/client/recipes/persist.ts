@@ -16,7 +16,7 @@ export async function persist<Value>(
   call: () => Promise<Value>,
   signal: AbortSignal = NEVER,
 ): Promise<Value> {
-  for (let refusals = 0; ; ) {
+  for (let refusals = 0; ;) {
     try {
       return await call();
     } catch (error) {

@@ -47,8 +47,7 @@ export type ReadResult =
 
 /** The same, as it came in. */
 type ReadResultRecord =
-  | Exclude<ReadResult, { readonly type: 'error' }>
-  | Extract<MultiReadResult, { readonly type: 'error' }>;
+  Exclude<ReadResult, { readonly type: 'error' }> | Extract<MultiReadResult, { readonly type: 'error' }>;
 
 export const NO_REPLY: ReplyShape<void> = { decode: () => undefined };
 export const STAT_REPLY: ReplyShape<Stat> = { decode: readStat };

@@ -134,7 +134,7 @@ export class PastHandle extends SessionHandle implements Past {
     const from = await this.#zxidOf(first, options);
     let to = last === undefined ? null : await this.#zxidOf(last, options);
     const changes: PathChange[] = [];
-    for (let after: string | null = null, isLast = false; !isLast; ) {
+    for (let after: string | null = null, isLast = false; !isLast;) {
       const question: HistoryQuestion = { type: 'diff', from, to, path: this.#toServer(path), after };
       const page: AnswerTo<'diff'> = await this.#askPast(question, path, options);
       // The first page fixes the current zxid, and the next pages use it.

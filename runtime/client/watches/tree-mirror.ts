@@ -138,7 +138,7 @@ export class TreeMirror {
   async #walk(): Promise<void> {
     const found = new Set<string>();
     const steps: ZnodeCommit[] = [];
-    for (let level = [this.#path]; level.length > 0; ) {
+    for (let level = [this.#path]; level.length > 0;) {
       const batch = level.slice(0, READS_MAX);
       const results = await Promise.all(batch.map((path) => this.#visit(path)));
       const next: string[] = [];

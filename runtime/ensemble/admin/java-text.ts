@@ -27,15 +27,7 @@ export class JsonDouble {
 }
 
 export type Json =
-  | string
-  | number
-  | bigint
-  | boolean
-  | null
-  | JsonDouble
-  | JsonList
-  | { readonly [name: string]: Json }
-  | JsonMembers;
+  string | number | bigint | boolean | null | JsonDouble | JsonList | { readonly [name: string]: Json } | JsonMembers;
 
 /** A list whose items can be generated while it is printed. `items` is iterated once. */
 export class JsonList {

@@ -1,6 +1,6 @@
 /**
  * The settings of an ensemble, each described once: type, default, limits, meaning, and its name in a zoo.cfg. These
- * descriptions serve to read files, environment variables and flags, and to generate docs/settings.md and the JSON
+ * descriptions serve to read files, environment variables and flags, and to generate the page of settings and the JSON
  * Schema for editors.
  */
 
@@ -148,7 +148,11 @@ export const BACKUP_SETTINGS = {
   endpoint: optional(textLike({ expected: 'a URL, as in https://s3.example.com', pattern: /^https?:\/\/./ })),
   /** Region of the bucket. `null`: `AWS_REGION`, `AWS_DEFAULT_REGION`, or `us-east-1`. */
   region: optional(textLike({ expected: 'a region, as in eu-west-1', pattern: /^[\w-]+$/ })),
-  /** Returns the bucket's credentials, as a provider of the AWS SDK does. `null`: the `AWS_*` variables. */
+  /**
+   * Returns `{ accessKeyId, secretAccessKey, sessionToken, expiration }` within 10 s, as the AWS SDK's `fromNodeProviderChain()` does.
+   * It is called every five minutes, before `expiration`, and after a refusal. `null`: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
+   * and `AWS_SESSION_TOKEN`, which are read once.
+   */
   credentials: optional(credentialsProvider),
 };
 

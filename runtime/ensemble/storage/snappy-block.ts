@@ -115,7 +115,7 @@ function writeLiteral(output: Buffer, out: number, input: Buffer, from: number, 
 
 function writeCopies(output: Buffer, out: number, offset: number, length: number): number {
   let at = out;
-  for (let left = length; left > 0; ) {
+  for (let left = length; left > 0;) {
     const part = Math.min(left, 64);
     output[at++] = ((part - 1) << 2) | 2;
     at = output.writeUInt16LE(offset, at);

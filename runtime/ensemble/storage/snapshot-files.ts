@@ -184,7 +184,7 @@ export function readSnapshot(
   const decompressor = new SnapshotDecompressor(compression, onChunk);
   const fd = fileSystem.open(path, 'read');
   try {
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const chunk = readFully(fileSystem, fd, position, CHUNK_SIZE);
       if (chunk.length === 0) break;
       position += chunk.length;

@@ -257,7 +257,7 @@ export class KafkaTopic implements MoveSide {
     const start = await this.startOf(partition);
     let empty = 0;
     // The marker of a record before `end` may come after it.
-    for (let at = Math.max(from, start); (committed.waiting?.offset ?? at) < end; ) {
+    for (let at = Math.max(from, start); (committed.waiting?.offset ?? at) < end;) {
       const batches = await this.#fetch(partition, at);
       for (const batch of batches) {
         const items = batch.attributes & CONTROL ? [] : recordsOf(batch);
@@ -294,7 +294,8 @@ export class KafkaTopic implements MoveSide {
 
   async hasMembers(group: string): Promise<boolean> {
     const known = (await this.#patiently(() => this.#admin.listGroups())).get(this.#groupThere(group));
-    return known !== undefined && known.state !== 'EMPTY' && known.state !== 'DEAD';
+    // The versions of the client differ in case.
+    return known !== undefined && !['EMPTY', 'DEAD'].includes(known.state.toUpperCase());
   }
 
   async setOffsets({ group, positions, role = 'reader' }: MovedGroup): Promise<string | null> {
@@ -359,7 +360,10 @@ export class KafkaTopic implements MoveSide {
       if (told.length === 0 || (!hasPrefix && groups.includes(this.#prefix + groupId))) continue;
       if (!hasPrefix) this.#plainGroups.add(groupId);
       const offsets = told.map(({ partitionIndex, committedOffset, metadata }) => {
-        return [partitionIndex, { offset: Number(committedOffset), isOurs: metadata === OURS }] as const;
+        return [
+          partitionIndex,
+          { offset: Number(committedOffset), isOurs: metadata?.startsWith(OURS) === true },
+        ] as const;
       });
       byGroup.set(hasPrefix ? groupId.slice(this.#prefix.length) : groupId, new Map(offsets));
     }

@@ -47,7 +47,7 @@ export class LogTopic implements MoveSide {
   async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
     // Position notes mean nothing in another log. The groups' offsets carry them.
     const isState = this.#topic.name.endsWith(stateTopicOf(''));
-    for (let at = from; at < end; ) {
+    for (let at = from; at < end;) {
       const { events, next, problems, isAccepted } = await readPiece(
         this.#topic.partition(partition),
         { from: at, bytesMax: READ_BYTES },

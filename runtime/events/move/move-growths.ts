@@ -8,7 +8,7 @@ import type { MovedTopic } from './move-merges.ts';
 /** Their znodes have the names of the app's topics, which may differ from those on either side. So it goes by the ids. */
 export async function moveGrowths(znodes: EventZnodes, { sourceId, targetId, translate }: MovedTopic): Promise<void> {
   for (const path of (await znodes.children(GROWTHS_PATH)).map(growthsPath)) {
-    for (let isStored = false; !isStored; ) {
+    for (let isStored = false; !isStored;) {
       const found = await znodes.read(path);
       let json = jsonIn(found?.data ?? null);
       const growths = growthsIn(json, sourceId);

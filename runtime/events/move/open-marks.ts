@@ -29,7 +29,7 @@ export class OpenMarks {
   readonly #erases = new EraseMarks(erasedKeyHash);
   /** By the names of their notes. */
   readonly #cancels = new Map<string, CancelMark>();
-  readonly #decisions = new Set<string>();
+  readonly #decisions = new Map<string, string>();
   #readTo: readonly number[] = [];
 
   /** @param topic  any topic that moves; only a state topic has marks */

@@ -109,7 +109,7 @@ export class RegistryStore {
   }
 
   async #load(): Promise<Copy> {
-    for (let head = await this.#znodes.read(ROOT); !isSame(head, this.#copy.head); ) {
+    for (let head = await this.#znodes.read(ROOT); !isSame(head, this.#copy.head);) {
       const [loaded] = await Promise.allSettled([head === null ? NOTHING : this.#loadAt(head)]);
       // The parts fit together only if nothing has changed meanwhile.
       const after = await this.#znodes.read(ROOT);

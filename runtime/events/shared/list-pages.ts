@@ -5,13 +5,13 @@ import { PAGE_KEYS_MAX, type PageRequest, type StatesOptions } from '../../../co
 /** @throws RangeError or TypeError for invalid options */
 export async function* listPages<Item>(
   pageOf: (request: PageRequest) => Promise<{ readonly entries: readonly Item[]; readonly next: string | null }>,
-  { prefix = '', after: start, limit = Infinity }: StatesOptions,
+  { prefix = '', after: start, limit = Infinity }: Pick<StatesOptions, 'prefix' | 'after' | 'limit'>,
 ): AsyncGenerator<Item, void> {
   if (typeof prefix !== 'string' || typeof (start ?? '') !== 'string')
     throw new TypeError('prefix and after are strings');
   if (!(limit >= 0 && Math.floor(limit) === limit))
     throw new RangeError(`expected a whole number as limit, found ${limit}`);
-  for (let left = limit, after = start || null; left > 0; ) {
+  for (let left = limit, after = start || null; left > 0;) {
     const { entries, next } = await pageOf({ prefix, after, limit: Math.min(left, PAGE_KEYS_MAX) });
     yield* entries;
     if (next === null) return;

@@ -25,6 +25,7 @@ import {
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { pauseIn } from './safe-subscribers.ts';
 import { type KeptText, recordPathOf, textsIn, type ZnodeContent } from './values/kept-texts.ts';
+import { noteDefinition } from './values/known-schemas.ts';
 
 /** Beyond this number, a reader forgets the znode that it has read longest ago. */
 const REMEMBERED_MAX = 10_000;
@@ -91,6 +92,7 @@ export class ZnodeValues {
   /** Reports an invalid value, and returns null for it. */
   async #decode<Value>(znode: ZnodeDefinition<unknown, Value>, state: ReadZnode): Promise<ValidValue<Value> | null> {
     const { path } = znode;
+    noteDefinition(znode);
     const decoded = await decodeData(znode, state.data);
     const remembered = this.#remember(path);
     const version = state.stat?.version ?? -1;

@@ -19,12 +19,22 @@ export interface Statement {
   get(...values: unknown[]): unknown;
 }
 
+/** What both have for reading rows, and each one's names for two modes. */
+interface Reading {
+  columns(): readonly { readonly name: string }[];
+  iterate(): Iterable<readonly unknown[]>;
+  setReturnArrays?(isOn: boolean): void;
+  setReadBigInts?(isOn: boolean): void;
+  raw?(isOn: boolean): void;
+  safeIntegers?(isOn: boolean): void;
+}
+
 /** What both have, and each one's name for an open transaction. */
 export interface Database {
   readonly isTransaction?: boolean;
   readonly inTransaction?: boolean;
   exec(sql: string): void;
-  prepare(sql: string): Statement;
+  prepare(sql: string): Statement & Reading;
   close(): void;
 }
 
@@ -45,6 +55,17 @@ export function connect(): Database {
 export function resultCodeOf(error: unknown): number | null {
   const { errcode, rawCode = errcode } = error as { errcode?: number; rawCode?: number };
   return rawCode === undefined ? null : rawCode & 0xff;
+}
+
+export function columnsOf(statement: Reading): readonly string[] {
+  return statement.columns().map(({ name }) => name);
+}
+
+/** Each row is a list, because two columns may have one name. Integers are bigints, because they may have 64 bits. */
+export function* rowsOf(statement: Reading): Generator<readonly unknown[]> {
+  (statement.setReturnArrays ?? statement.raw)?.call(statement, true);
+  (statement.setReadBigInts ?? statement.safeIntegers)?.call(statement, true);
+  yield* statement.iterate();
 }
 
 function connectBuiltIn(): Database | null {

@@ -198,6 +198,7 @@ export class SqliteEngine implements Engine {
       }
       while (rows.length > 0) put.run(...rows.splice(0, 2));
       this.#database.exec('COMMIT');
+      await takeTurn();
     } catch (error) {
       this.#rollBack();
       throw translate(error);
@@ -294,6 +295,7 @@ export class SqliteEngine implements Engine {
     const statements = this.#attach(
       this.#path,
       `PRAGMA store.synchronous = OFF; ${isNew ? 'PRAGMA store.auto_vacuum = INCREMENTAL;' : ''} PRAGMA store.journal_mode = WAL;
+       PRAGMA wal_autocheckpoint = 0;
        CREATE TABLE IF NOT EXISTS store.${TABLE};`,
     );
     removeFile(this.#nextPath);
@@ -355,7 +357,7 @@ export class SqliteEngine implements Engine {
     const size = database.prepare('PRAGMA next.page_count');
     const pages = (): number => Number(propertiesOf(size.get()).page_count);
     this.#readMoved = database.prepare('SELECT CAST(text AS BLOB) AS bytes FROM next.records WHERE id = ?');
-    for (let freedAt = 0; copy.run().changes > 0; ) {
+    for (let freedAt = 0; copy.run().changes > 0;) {
       if (pages() - freedAt < PAGES_PER_TURN) continue;
       freedAt = pages();
       database.exec('DELETE FROM store.records WHERE id <= (SELECT max(id) FROM next.records)');

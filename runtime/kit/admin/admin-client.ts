@@ -167,6 +167,7 @@ function describeName(name: ProcessName): string {
   if ('pid' in name) return `with process id ${name.pid}`;
   if ('project' in name) return `in ${name.project}`;
   if ('dataDir' in name) return `with the data directory ${name.dataDir}`;
+  if ('appFolder' in name) return `as an app in ${name.appFolder}, or on the default port`;
   return 'connect' in name ? `connected to ${name.connect}` : `with client port ${name.port} on ${name.host}`;
 }
 

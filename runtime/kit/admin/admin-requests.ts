@@ -18,6 +18,8 @@ export interface AdminContext<Host> {
   readonly signal: AbortSignal;
   /** Whether the client is the running process itself. */
   readonly isOwnCall?: boolean;
+  /** The user and the address of a request to the web page. */
+  readonly caller?: string | undefined;
   /** Tells the client that its change is stored, and that the response only waits for the backup. The request must not throw after it. */
   readonly onStored?: (() => void) | undefined;
 }

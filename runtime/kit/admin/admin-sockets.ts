@@ -27,7 +27,13 @@ export type ProcessAddress =
   | { readonly connect: string };
 
 /** The process that a command means. A number is a client port on any host. */
-export type ProcessName = number | ProcessAddress | { readonly pid: number } | { readonly project: string };
+export type ProcessName =
+  | number
+  | ProcessAddress
+  | { readonly pid: number }
+  | { readonly project: string }
+  // The default port, after no app was found in that folder.
+  | { readonly port: number; readonly host: string; readonly appFolder: string };
 
 export interface AdminSocket {
   readonly path: string;

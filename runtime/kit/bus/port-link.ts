@@ -234,7 +234,7 @@ class PortLink implements Link {
   }
 
   #take(batch: Buffer): void {
-    for (let at = HEAD_SIZE; at < batch.length; ) {
+    for (let at = HEAD_SIZE; at < batch.length;) {
       const start = at + LENGTH_SIZE;
       at = start + batch.readUInt32BE(at);
       if (this.#isUp) this.#frames?.(batch, start, at);

@@ -114,6 +114,8 @@ export interface HealthSigns {
   readonly failedRuns?: { readonly count: number; readonly error: string };
   /** The error of the last dead letter. */
   readonly letterError?: string;
+  /** How many of the open dead letters are values that a step has set aside. */
+  readonly setAside?: number;
   /** Dead letters have no topic. `keys` counts the parked keys that wait for it, and leaves out batches of operators. */
   readonly waitingLetters?: { readonly keys: number; readonly cause: string };
   /** Why its merge, its time or its `idleMs` has waited for long. */
@@ -133,6 +135,7 @@ export interface HealthSigns {
   readonly heldBecause?: string;
   /** The tables whose backfill was interrupted in its switch. */
   readonly unfinishedBackfill?: readonly string[];
+  readonly lacksPast?: readonly LackedPast[];
   /** Which open state a growth of its topic has split lately. */
   readonly splitState?: string;
   readonly heldSchedules?: readonly HeldSchedule[];
@@ -235,11 +238,11 @@ export interface PipelineStatus extends SinkStatus {
   readonly withoutRow?: number;
   /** The partitions of this process in which `window` or `join` keep a result back, because earlier events may still come. Absent if there are none. */
   readonly held?: readonly HeldTime[];
-  /** Its operators, or the steps of its definition, each after those that feed it. Absent without operators. */
+  /** Its operators, or the steps of its stream, each after those that feed it. Absent without operators. */
   readonly steps?: readonly StepStatus[];
-  /** For each partition that this process has loaded. Absent without `window`, `join`, or a definition with state. */
+  /** For each partition that this process has loaded. Absent without `window`, `join`, or a stream with state. */
   readonly eventTime?: readonly PartitionTime[];
-  /** The worker threads that run its steps in this process. Absent unless it is a definition with `threads`. */
+  /** The worker threads that run its steps in this process. Absent unless it is a stream with `threads`. */
   readonly threads?: readonly ThreadStatus[];
   /** Poison events dropped without a dead letter. */
   readonly skipped: number;
@@ -303,5 +306,11 @@ export interface HeldTime {
   /** The pipeline that may still bring earlier events. */
   readonly pipeline: string;
   /** The same as a sentence, such as `pipeline convert is paused, and has events left`. */
+  readonly cause: string;
+}
+
+/** @internal Added tables whose backfill cannot run by itself. */
+export interface LackedPast {
+  readonly tables: readonly string[];
   readonly cause: string;
 }

@@ -289,7 +289,7 @@ export class Executor implements RunSource, CommitListener {
   /** Takes events of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
   takeBatch(max: number): readonly PendingEvent[] {
     const batch: PendingEvent[] = [];
-    for (let room = max; room > 0; ) {
+    for (let room = max; room > 0;) {
       const next = this.#peekAny();
       if (next === null || (next.isSolitary && batch.length > 0)) break;
       const first = batch.length;

@@ -25,6 +25,7 @@ import {
   placeOfKey,
 } from '../../../core/events/state/kept-values.ts';
 import type { KeyStore } from '../../../core/events/state/key-store.ts';
+import { asPartialWindow } from '../../../core/events/state/partial-mark.ts';
 import { keyInNoteName, keyNoteRange, NEVER, type StoreRecord } from '../../../core/events/state/record-format.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
@@ -139,17 +140,26 @@ export class KeptRecords implements CommitPart {
     return raceAbort(settled, signal);
   }
 
-  /** For a backfill, in the process that has all homes. @returns whether these changes are committed */
-  replace(changes: readonly { readonly key: string; readonly change: KeptChange }[]): Promise<boolean> {
+  /**
+   * For a backfill. @returns whether these changes are committed, here or on their way home
+   * @param from  the partitions that it has computed them from. They count only while this process has those
+   */
+  replace(
+    changes: readonly { readonly key: string; readonly change: KeptChange }[],
+    from: readonly number[],
+  ): Promise<boolean> {
     const count = changes.reduce((sum, { change }) => sum + 1 + this.#recordsOf(change), 0);
     const settled = new Promise<boolean>((onSettled) => {
-      this.#commit({ what: 'the values of a backfill', isRetried: false, onSettled }, count, (draft) =>
-        changes.flatMap(({ key, change }) => {
+      this.#commit({ what: 'the values of a backfill', isRetried: false, onSettled }, count, (draft) => {
+        if (!from.every((partition) => this.#claim(partition, draft))) throw new FencedError('a partition has moved');
+        for (const { key, change } of changes) {
           const drafted = this.#keyIn(draft, key);
-          if (!this.#claim(drafted.home, draft)) throw new FencedError('a partition has moved');
-          return this.#apply(change, drafted, draft);
-        }),
-      );
+          if (drafted.lastForwarded === undefined && this.#claim(drafted.home, draft))
+            this.#apply(change, drafted, draft);
+          else this.#forward(change, String(from[0]), drafted, draft);
+        }
+        return [];
+      });
     });
     this.#options.onChange();
     return raceAbort(settled, this.#options.signal);
@@ -262,6 +272,7 @@ export class KeptRecords implements CommitPart {
         if (one.text !== null || (one.type === 'note' && draft.noteOf(one.name) !== null)) draft.add(one);
       return [];
     }
+    if (change.type === 'partial') this.#markWindow(change.name, drafted, draft);
     const imported = change.type === 'set' ? importedEntries(change.change) : undefined;
     const {
       text,
@@ -296,6 +307,13 @@ export class KeptRecords implements CommitPart {
     return reply === undefined ? [] : [reply];
   }
 
+  #markWindow(name: string, drafted: DraftedKey, draft: Draft): void {
+    for (const entry of this.#entryRecords(drafted, { texts: new Map([[name, null]]) })) {
+      const stored = entry.type === 'note' ? draft.noteOf(entry.name) : null;
+      if (stored !== null) draft.add({ ...entry, text: asPartialWindow(stored.text) });
+    }
+  }
+
   #entryRecords(drafted: DraftedKey, changes: Pick<EntryChanges, 'texts'>): readonly StoreRecord[] {
     drafted.entries ??= this.#read((records) => new StoredEntries(records, drafted.key));
     return drafted.entries.recordsOf(changes, drafted.home);
@@ -304,6 +322,7 @@ export class KeptRecords implements CommitPart {
   /** At most. */
   #recordsOf(change: KeptChange): number {
     const ofTimeline = Number(change.event !== undefined && this.#options.timeline.isOn);
+    if (change.type === 'partial') return 2;
     if (change.type === 'set')
       return (
         2 + ofTimeline + Object.keys(change.change.entries ?? {}).length + valueRecordsOf(JSON.stringify(change).length)

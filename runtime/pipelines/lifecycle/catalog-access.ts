@@ -12,15 +12,20 @@ import type { PoolFeederAccess } from '../streams/feeders/host.ts';
 import type { StoredCopy } from '../streams/inputs/old-merged-topic.ts';
 import type { Pipeline } from './pipeline.ts';
 
+/** `separation`: the reload with which a reprocess ends a merge that its definition no longer needs. */
+export type Occasion = 'start' | 'reload' | 'separation';
+
 export interface CatalogAccess {
-  /** @throws ConfigError for a name that is in use */
+  /** It also lets a definition go on merging. @throws ConfigError for a name that is in use */
   withStoredNames(config: Config, origin: string): Promise<Config>;
   /** Compares the configuration with what is stored. Changes nothing. */
-  check(config: Config, occasion: 'start' | 'reload'): Promise<Admission>;
+  check(config: Config, occasion: Occasion): Promise<Admission>;
   /** Where events for this topic go. That is another topic if this one was renamed with its pipeline. */
   currentTopic(topic: string): string;
   /** The topics on Kafka that pipelines have which the configuration lacks. */
   absentTopicsOnKafka(): Promise<readonly string[]>;
+  /** @internal Whether another process runs a pipeline that this one runs. */
+  runsElsewhere?(pipeline: string): Promise<boolean>;
   /** @internal */
   storedCopy?(config: PipelineConfig): Promise<StoredCopy>;
   /** @internal Only for an app's worker on an external ensemble. */

@@ -85,7 +85,7 @@ async function drainAll(all: readonly Ending[], stopped: Promise<unknown>, optio
   // And a window may have waited for a pipeline that has become idle since, without sending anything.
   const isHeld = (): boolean => all.some(({ pipeline }) => pipeline.stages.sink?.sink.clocks?.heldTimes().length);
   let wasQuiet = false;
-  for (const againMs = monotonicMs(); ends.some(({ isInTime }) => isInTime); ) {
+  for (const againMs = monotonicMs(); ends.some(({ isInTime }) => isInTime);) {
     const isQuiet = published === countPublished();
     if (isQuiet && (wasQuiet || !isHeld())) break;
     [wasQuiet, published] = [isQuiet, countPublished()];

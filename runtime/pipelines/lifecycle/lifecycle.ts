@@ -54,7 +54,7 @@ export class Lifecycle {
     const info = { pipelines: checked.pipelines.map((one) => one.config.name) };
     const schemas = await schemasOf({ schemas: config.schemas, directory, origin, services });
     await inStartHooks(config.ensemble.dataDir, () => hooks.run('init', info));
-    this.#running.adopt(checked);
+    this.#running.checked = checked;
     const pools = checked.pipelines.flatMap(({ handler }) => handler?.pool ?? []);
     const endUnusedPools = pools.some(({ threads }) => threads > 0) ? startPoolsEarly(pools) : null;
     try {

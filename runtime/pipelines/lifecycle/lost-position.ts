@@ -1,6 +1,6 @@
 /**
  * Holds a pipeline on Kafka that has state and no position (E676). That happens on a new ensemble, once Kafka has let the group's offsets
- * expire. From the topic's start, it would count events that its state already has.
+ * expire, or if the old app was killed, so that they lag. It would count events that its state already has.
  *
  * It stays out of its group meanwhile, because Kafka's tools reset only the offsets of an empty one. A definition that merges has the same
  * rule in streams/inputs/first-position.ts.
@@ -35,7 +35,7 @@ export function heldWithoutPosition(subscription: CompleteSubscription, check: P
   let onHeld = (): void => {};
   const held = new Promise<void>((resolve) => (onHeld = resolve));
   const hold = (why: string): void => {
-    if (reason === null) check.seams.log.warn(`the pipeline is held: ${why}`);
+    if (reason === null) check.seams.log.warn(`the pipeline is blocked: ${why}`);
     reason = why;
     onHeld();
   };
@@ -73,7 +73,9 @@ async function hasOffsets({ config, topic }: PositionCheck, signal: AbortSignal)
   const { rewind, external } = topic.propagator;
   if ((await rewind?.offsetsOf?.(config.storedName, signal))?.length) return true;
   const address = external?.listing?.address();
-  return address == null || (await external?.listing?.offsetsOf(config.storedName, address, signal))?.length !== 0;
+  if (address == null) return true;
+  const listed = (await external?.listing?.offsetsOf(config.storedName, address, signal)) ?? [];
+  return listed.length > 0 && !listed.some(({ mayLag }) => mayLag);
 }
 
 async function hasEvents({ topic }: PositionCheck, signal: AbortSignal): Promise<boolean> {

@@ -47,7 +47,6 @@ import type { OperatorStates } from '../streams/tables/operator-states.ts';
 import { isFair } from '../tasks/tenants/fairness.ts';
 import type { Advances } from './advances.ts';
 import type { PendingConversion } from './catalog-access.ts';
-import { followKept } from './follow-kept.ts';
 import { heldWithoutPosition } from './lost-position.ts';
 import { type KeyServices, makeStore, requireStore, showKeys } from './make-keys.ts';
 import { peersOf, type RequestServices, repliesOf } from './make-requests.ts';
@@ -384,7 +383,6 @@ async function makeSink(
     await sink.close();
     throw new PluginError(plugin, hook, cause);
   });
-  if (keptTablesOf(checked).length > 0) followKept(pipeline, store, services.notices.until(sink.closing));
   if (hasKeyState(checked)) showKeys(checked, sink, services);
   const ready = async (): Promise<void> => {
     const report = (seconds: number): void =>

@@ -20,11 +20,11 @@ import type { Feeders } from '../streams/feeders/feeders.ts';
 import { PipelineHold } from '../streams/feeders/hold.ts';
 import { withOutputRules } from '../streams/feeders/merge-outputs.ts';
 import type { Merges } from '../streams/feeders/merges.ts';
-import { PlacementZnode } from '../streams/growth/placement.ts';
 import { feedSteps } from '../streams/inputs/feed-steps.ts';
 import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { CopyServices } from '../streams/inputs/old-merged-topic.ts';
 import type { DiscardsByPipeline } from '../streams/operators/discards.ts';
+import { followRetention } from '../streams/operators/input-retention.ts';
 import { makeOperatorRunner } from '../streams/operators/make-operator-runner.ts';
 import type { OperatorRunner } from '../streams/operators/operator-runner.ts';
 import type { StepThreads } from '../streams/operators/runner-parts.ts';
@@ -33,6 +33,7 @@ import type { SinkStage } from './pipeline.ts';
 import { replayClockOf } from './round-time.ts';
 import type { Rounds } from './rounds.ts';
 import { type StepServices, type WriterServices, writerOf } from './services.ts';
+import { noteRun } from './stateless-runs.ts';
 
 export interface StreamServices extends StepServices, WriterServices {
   /** Those that run. A reload replaces the list. */
@@ -115,7 +116,10 @@ export async function makeStreamRunner(
   const all = () => services.pipelines().map((one) => one.config);
   const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
   const isWritten = (topic: string) => services.merges().isWritten(topic);
-  const own = { ...context, mixedBy, isWritten };
+  const inputsKeepMs = followRetention(config, services);
+  const statelessRuns = await noteRun(checked, intake.store, services);
+  const countsLate = services.rounds.countsLate(config.storedName);
+  const own = { ...context, mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };
   const wanted =
     stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
       ? (await import('../streams/threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)
@@ -132,8 +136,9 @@ export async function makeStreamRunner(
         threads,
         states,
         // While a reprocess waits at a growth, a key's later events may be in another partition.
-        isSourceDown: async () =>
-          services.rounds.stopsOf(config.storedName) !== null || (await services.feeders().isSourceDown(config)),
+        isSourceDown: async (isIdling) =>
+          services.rounds.stopsOf(config.storedName) !== null ||
+          (await services.feeders().isSourceDown(config, isIdling)),
         holdOf: (clocks, signal) => {
           const feeders = services.feeders();
           return new PipelineHold({ host: feeders.host, feeders, config, clocks, signal });
@@ -167,9 +172,7 @@ export async function growthOf(
   const { subscription, store, topic } = sink.intake;
   const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
   if (!hasChangeLog || !subscription.hasAssignments || topic.propagator.bounds === undefined) return null;
-  // The inputs of a merge never grow, but an upgrade may have left it state in several partitions to join.
-  const placement = new PlacementZnode(config.storedName, services.znodes, services.seams, sink.closing);
-  if (!topic.isStored && (await placement.read()).growth === undefined) return null;
+  // The topic of a merge never grows, but the deploy that begins the merge has tables to join.
   const { StateGrowth } = await import('../streams/growth/state-growth.ts');
   const part = `growth${services.sharing === null ? '' : `@${services.sharing.process}`}`;
   const writer = writerOf(config.storedName, services, { part, subscription });

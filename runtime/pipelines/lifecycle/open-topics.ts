@@ -3,7 +3,7 @@
  * logs of operators. Open topics stay as they are.
  */
 
-import { isReader } from '../../../core/events/plan/config-shape.ts';
+import { flowOf, isReader } from '../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { deadLetterTopicOf, replyTopicOf, stateTopicOf } from '../../../core/events/topics/names.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
@@ -15,6 +15,7 @@ import {
   type CheckedTopic,
   makeStep,
 } from '../base/config/check-pipelines.ts';
+import { ErasedEvents } from '../base/topics/erased-events.ts';
 import { Topic } from '../base/topics/topic.ts';
 import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { PipelineServices } from './make-pipeline.ts';
@@ -65,6 +66,7 @@ export async function openTopics(
   // Before anything is written: the topics may be those of another app.
   const readers = checked.pipelines.filter(({ config }) => isReader(config) && opened.includes(config.topic));
   await Promise.all(readers.map((reader) => checkGroup(reader, services)));
+  await Promise.all(checked.pipelines.map((pipeline) => checkFilters(pipeline, services)));
   for (const pipeline of checked.pipelines) warnOfLostLetters(pipeline, services);
   const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
   const changeLogs = stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state'));
@@ -106,6 +108,14 @@ function warnOfLostLetters({ config }: CheckedPipeline, services: BaseServices):
 
 async function checkGroup({ config }: CheckedPipeline, { topics, closing }: PipelineServices): Promise<void> {
   await topics.named(config.topic).broker?.checkGroup?.(config.storedName, closing);
+}
+
+/** Another program may have created a topic as a compacted one, which the configuration does not show. @throws RangeError */
+async function checkFilters({ config }: CheckedPipeline, { topics }: PipelineServices): Promise<void> {
+  for (const { topic, refusal } of config.operators.flatMap((step) => flowOf(step).undecidedFilters ?? [])) {
+    const { policy = 'delete' } = (await topics.named(topic).propagator.rewind?.cleanup?.()) ?? {};
+    if (policy !== 'delete') throw new RangeError(`pipeline ${config.name} ${refusal}`);
+  }
 }
 
 type Survey = NonNullable<StepContext['survey']>;
@@ -165,7 +175,10 @@ async function openTopic(needed: CheckedTopic, services: PipelineServices, surve
     ...(needed.purpose === 'state' && { split: splitRequestOf(needed, services) }),
     ...(survey && { survey }),
   });
+  const { znodes, seams } = services;
+  const keepsErased = made.external !== undefined && needed.purpose !== 'state';
   return new Topic(name, made, {
+    erased: keepsErased ? new ErasedEvents({ topic: name, propagator: made, znodes, seams }) : null,
     onPublished: (events) => services.onPublished(name, events),
     warn: (text) => services.seams.log.warn(text),
     health: () => health,

@@ -346,8 +346,8 @@ export class Pipeline {
   }
 
   /** Until its group has assigned the partitions, it knows of no backlog. */
-  async #untilDrained(merging: Promise<void> | null): Promise<void> {
-    if (merging !== null) await merging;
+  async #untilDrained(feeding: Promise<unknown> | null): Promise<void> {
+    if (feeding !== null) await feeding;
     const sink = this.#sink;
     await sink?.intake.subscription.joined().catch(() => {}); // `status` has the problem
     await sink?.untilIdle();
@@ -363,13 +363,7 @@ export class Pipeline {
     this.resume();
     this.#state = 'draining';
     const handledBefore = this.handled;
-    if (
-      await isBefore(
-        late,
-        this.#generating.then(() => this.#sink?.untilIdle()),
-      )
-    )
-      return true;
+    if (await isBefore(late, this.#untilDrained(this.#generating))) return true;
     const sink = this.#sink;
     if (sink?.tasks && this.#supervisor?.state !== 'running') {
       // Tasks alone don't make a stop unclean.
@@ -521,6 +515,7 @@ export class Pipeline {
         ...sink.signs,
         ...scheduleSigns,
         ...(letter && { letterError: pluginMessageOf(letter.cause).slice(0, ERROR_CHARS_MAX) }),
+        ...(this.countsLetters && this.letters.setAside > 0 && { setAside: this.letters.setAside }),
       },
       work: sumWork([
         this.#sink === null ? this.#lastWork : sink.work,

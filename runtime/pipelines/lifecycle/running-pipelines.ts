@@ -7,7 +7,6 @@ import { type CloudEvent, EventFormatError, type EventInit } from '../../../core
 import { refuseLosses } from '../../../core/events/envelope/json-change.ts';
 import { type IsForRun, markPublished } from '../../../core/events/envelope/shared-ids.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { idWarnings } from '../../../core/events/plan/id-warnings.ts';
 import { definedSteps } from '../../../core/events/plan/outline.ts';
 import { RequestError, type RequestOptions } from '../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../core/events/results/unknown-pipeline.ts';
@@ -22,6 +21,7 @@ import type { Znodes } from '../../events/shared/znodes.ts';
 import { periodicChecks } from '../../kit/periodic-checks.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
+import { SharedTurns } from '../../kit/take-turn.ts';
 import type { CheckedConfig, WrapHandler } from '../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../base/config/pipeline-config.ts';
 import type { GeneratorLease, SharingNames } from '../base/config/sharing.ts';
@@ -56,6 +56,9 @@ import type { Pipeline } from './pipeline.ts';
 import { PipelineLock, type UnfinishedWork } from './pipeline-lock.ts';
 import { priorityHints } from './priority-hints.ts';
 import { Rounds } from './rounds.ts';
+
+/** So many callers of `publish` continue in one piece. */
+const CALLERS_AT_ONCE = 128;
 
 /** @param signal  cancels all waits */
 type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGroups>;
@@ -117,7 +120,6 @@ export class RunningPipelines {
   /** A reload changes these three together. */
   config: Config;
   checked: CheckedConfig = { pipelines: [], topics: [] };
-  readonly #warnings = new Set<string>();
   readonly byName = new Map<string, Pipeline>();
   /** The stored names of pipelines that have never run before, until `MissingStarts` has looked at their topics. */
   readonly added = new Set<string>();
@@ -138,6 +140,7 @@ export class RunningPipelines {
   /** The elapsed time at which the final drain or stop began. */
   #endingMs = Number.POSITIVE_INFINITY;
   #backlog: 'handle' | 'keep' = 'handle';
+  readonly #responses = new SharedTurns(CALLERS_AT_ONCE);
   readonly #joined = new JoinedPublishes(this.ended.signal, () => this.lock.checkNotHeld());
   #runs = 0;
   readonly #askOthers: AskOthers | null;
@@ -274,16 +277,6 @@ export class RunningPipelines {
     }
   }
 
-  /** Takes a checked configuration, and logs what only the pipelines together get wrong. */
-  adopt(checked: CheckedConfig): void {
-    const pipelines = checked.pipelines.map(({ config }) => config);
-    for (const { message } of idWarnings({ ...this.config, pipelines })) {
-      if (!this.#warnings.has(message)) this.services.seams.log.warn(message);
-      this.#warnings.add(message);
-    }
-    this.checked = checked;
-  }
-
   /** The pipeline's configuration if its generator is `merge`, and otherwise null. */
   mergeOf(name: string): PipelineConfig | null {
     return (
@@ -381,15 +374,19 @@ export class RunningPipelines {
     this.publishing += counted;
     topic.hasPublishers = true;
     try {
-      const joined = this.#joined.add(topic, events);
-      if (joined !== null) return await joined;
-      const faults = await (topic.schema && topic.faultsOf(events));
-      if (faults !== null) throw new EventFormatError(faultTexts(topic.name, events, faults));
-      this.lock.checkNotHeld();
-      await topic.publish(events, this.ended.signal);
+      await (this.#joined.add(topic, events) ?? this.#publishAlone(topic, events));
+      // After a slow write, all calls of a bulk add are stored at the same moment (E374).
+      if (counted > 0 && this.publishing > CALLERS_AT_ONCE) await this.#responses.take(this.services.seams.clock);
     } finally {
       this.publishing -= counted;
     }
+  }
+
+  async #publishAlone(topic: Topic, events: readonly CloudEvent[]): Promise<void> {
+    const faults = await (topic.schema && topic.faultsOf(events));
+    if (faults !== null) throw new EventFormatError(faultTexts(topic.name, events, faults));
+    this.lock.checkNotHeld();
+    await topic.publish(events, this.ended.signal);
   }
 
   /** @param sinceMs  an elapsed time */

@@ -7,6 +7,7 @@ import { raceAbort } from '../../kit/race-abort.ts';
 import { runsHere } from '../base/config/sharing.ts';
 import type { ParkedEvent, PipelineStatus, PipelinesStatus, TopicStatus } from '../base/pipeline-status.ts';
 import type { Topic } from '../base/topics/topic.ts';
+import type { LetterCounts } from '../event-path/dead-letters/dead-letters.ts';
 import { attemptKindsOf } from '../event-path/event-reports.ts';
 import { InputWatch } from './input-watch.ts';
 import type { Pipeline } from './pipeline.ts';
@@ -76,7 +77,7 @@ export class Statuses {
    * Makes `work` current for the next `status`, as far as that is possible within a moment. Never rejects.
    * @param countLetters  for shared pipelines, whose dead letters are not all in this process
    */
-  async measureWork(only?: string, countLetters?: (pipeline: string) => Promise<number>): Promise<void> {
+  async measureWork(only?: string, countLetters?: (pipeline: string) => Promise<LetterCounts>): Promise<void> {
     const late = new AbortController();
     // Another process does not wait long for our report.
     const mayWait = only !== undefined && countLetters === undefined;
@@ -87,7 +88,7 @@ export class Statuses {
       .map(async (pipeline) => {
         const { name, letters, stages } = pipeline;
         await Promise.all([stages.sink?.sink.work.measure(late.signal), this.#inputWatchOf(pipeline).measure()]);
-        if (countLetters && pipeline.countsLetters) letters.open = await countLetters(name);
+        if (countLetters && pipeline.countsLetters) Object.assign(letters, await countLetters(name));
       });
     if (only === undefined) measured.push(this.#running.services.notices.measure());
     await raceAbort(Promise.allSettled([...measured, this.#untilRecalled()]), late.signal).catch(() => {}); // `stall` says why

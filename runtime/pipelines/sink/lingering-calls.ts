@@ -48,7 +48,7 @@ export class LingeringCalls {
     // A refused note tells the next owner nothing, so the handover keeps waiting.
     while (!(await this.#write(call, 'true')) && isRunning() && !signal.aborted) await pause();
     this.unannounced -= 1;
-    for (let isOver = false; !isOver && !signal.aborted; ) {
+    for (let isOver = false; !isOver && !signal.aborted;) {
       await pause();
       isOver = !isRunning();
       await this.#write(call, isOver ? null : 'true');

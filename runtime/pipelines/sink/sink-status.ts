@@ -102,7 +102,10 @@ export class SinkReport {
       this.#sink.growth?.holdUp ??
       this.#parts.lingering.problem ??
       restoreNotice(runner.states?.restoring);
-    const { keys, timers, delayed, problems, failed } = feed.counts;
+    const { keys, timers, delayed, ...labelled } = feed.counts;
+    const { cancelled } = this.#sink.work;
+    const problems = labelled.problems - cancelled.held - cancelled.failed;
+    const failed = labelled.failed - cancelled.failed;
     const [tenants, oldestMs] = [this.#tenants(), intake.scheduler.unfinished.oldestMs(seams.clock.elapsedMs())];
     const memoryProblem = this.#parts.gate.problem;
     const readAheadProblem = fair !== null && index.wanted > 0 ? this.#parts.committer.index.problem : null;

@@ -226,7 +226,7 @@ export class Sink implements IntakeReader {
       expiryTimer: this.runs?.expiryTimer,
     });
     if (this.#options.view !== undefined) this.keys.follow();
-    this.intake.store.reveal = (key) => (this.isRunning ? this.tasks?.reveal(key) : undefined);
+    this.intake.store.reveal = (key) => (this.isRunning ? this.#reveal(key) : undefined);
     this.growth?.start();
     this.parts.kept?.start();
     // A pause may have come during the reload that has created this sink.
@@ -238,6 +238,11 @@ export class Sink implements IntakeReader {
       this.#loop.onReleased();
     }
     this.onChange();
+  }
+
+  /** Commits what a read of the key's records, or of all records, has to see. */
+  #reveal(key: string | null): Promise<void> | undefined {
+    return this.tasks?.reveal(key) ?? (key === null ? undefined : this.runs?.decisions.reveal(key));
   }
 
   /** Takes a new `concurrency` and new `limits`, and interrupts nothing. */

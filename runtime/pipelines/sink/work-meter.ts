@@ -10,23 +10,28 @@ import { type Instant, timesOf } from '../../../core/events/envelope/event-times
 import { firstIn } from '../../../core/events/records/event-range.ts';
 import { StoredRange } from '../../../core/events/records/stored-range.ts';
 import type { WorkStatus } from '../../../core/events/scheduling/work.ts';
+import { noPlaces } from '../../../core/events/state/cancelled-runs.ts';
 import type { KeyStore } from '../../../core/events/state/key-store.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { instantOf } from '../../events/shared/seams.ts';
 import { takeTurn } from '../../kit/take-turn.ts';
 import type { HandlerRunner } from '../base/handler/handler-runner.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
+import type { CancelledWork } from '../runs/decisions/decisions.ts';
+import type { RunEngine } from '../runs/run-engine.ts';
 import { taskCountsOf } from '../tasks/task-status.ts';
 import type { Tasks } from '../tasks/tasks.ts';
 
 /** Without `measure`, a broker is asked no more often than this. */
 const ASK_MS = 5000;
 const LOAD_POLL_MS = 10;
+const NOTHING_CANCELLED: CancelledWork = { ...noPlaces(), commands: 0, runningCommands: 0 };
 
 interface WorkMeterOptions {
   readonly sink: {
     readonly intake: Intake;
     readonly tasks: Tasks | null;
+    readonly runs: RunEngine | null;
     readonly settling: number;
     readonly isRunning: boolean;
   };
@@ -57,7 +62,9 @@ export class WorkMeter {
     const isStuck = (): boolean => (intake.problem ?? intake.store.mirror.problem) !== null;
     while (sink.isRunning && isLoading() && !isStuck() && !late.aborted) await pause(LOAD_POLL_MS);
     if (isStuck()) return;
-    while (sink.isRunning && !late.aborted && !this.#dueRuns().isComplete) await takeTurn(this.#options.clock);
+    const isComplete = (): boolean =>
+      this.#dueRuns().isComplete && this.#tryRead((records) => sink.runs?.decisions.catchUp(records)) !== false;
+    while (sink.isRunning && !late.aborted && !isComplete()) await takeTurn(this.#options.clock);
     // The response to an earlier request may lack the caller's events.
     await this.#asking;
     this.#askLag();
@@ -77,20 +84,39 @@ export class WorkMeter {
     if (!this.#isRemote) this.#askLag();
     const [stored, { open, ended, delayed: backingOff = 0 }] = [feed.counts, taskCountsOf(sink.intake)];
     const dueRuns = this.#dueRuns().count;
+    const { cancelled } = this;
+    const unfinished = scheduler.totals.unfinished - cancelled.commands;
     // A run whose delay is over counts by its timer. Timers that have found no room are in none of these three places.
-    const queued = Math.max(scheduler.totals.unfinished + counts.overdue + feed.backlog.size, dueRuns);
+    const queued = Math.max(unfinished + counts.overdue + feed.backlog.size, dueRuns);
     const events = this.#unread.count + queued + stored.delayed;
     // The scheduler's outcomes are among its events.
     const tasks = Math.max(0, open + ended - scheduler.timers.outcomes);
     const notDue = store.mirror.attempt(() => feed.delayedAfter(now.wallMs)) ?? stored.delayed;
     const delayed = scheduler.delayedAfter(now.wallMs) + notDue + backingOff;
     // The scheduler also counts what a thread has in advance, and the runner counts a batch as one.
-    const calls = runner.unit === 'batch' ? counts.running : Math.min(counts.running, runner.load.running);
+    const handed = counts.running - cancelled.runningCommands;
+    const calls = runner.unit === 'batch' ? handed : Math.min(handed, runner.load.running);
     const running = calls + (sink.tasks?.attempts.size ?? 0);
-    const waiting = Math.max(0, events + tasks - delayed - calls - (sink.tasks?.attempts.ownSize ?? 0));
+    const idle = events + tasks - delayed - calls - (sink.tasks?.attempts.ownSize ?? 0);
+    const waiting = Math.max(0, idle - cancelled.ready - cancelled.unsure);
     const oldestWaitingMs = waiting === 0 ? null : Math.max(0, Math.round(now.wallMs - this.#sinceMs(now)));
     const delayedKeys = Math.max(0, stored.delayedKeys - dueRuns);
-    return { waiting, delayed: delayed + delayedKeys, running, failed: stored.problems, oldestWaitingMs };
+    // A cancelled job whose backoff is over may not have been woken yet.
+    const unwoken = Math.max(0, cancelled.ready + cancelled.unsure - Math.max(0, idle));
+    const notYetDue = Math.max(0, delayed + delayedKeys - cancelled.delayed - unwoken);
+    const failed = Math.max(0, stored.problems - cancelled.held - cancelled.failed);
+    return { waiting, delayed: notYetDue, running, failed, oldestWaitingMs };
+  }
+
+  /** The jobs that wait only for the sweep of their cancel, and its commands (E470). */
+  get cancelled(): CancelledWork {
+    const decisions = this.#options.sink.runs?.decisions;
+    return (decisions?.isOpen && this.#tryRead((records) => decisions.cancelledWork(records))) || NOTHING_CANCELLED;
+  }
+
+  #tryRead<Result>(use: (records: KeyStore) => Result): Result | undefined {
+    const { mirror } = this.#options.sink.intake.store;
+    return mirror.attempt(() => mirror.read(use));
   }
 
   /** Counts the runs that keep the label `delayed` only until their timers are handled. If many have come due, each call finds more. */
@@ -104,7 +130,7 @@ export class WorkMeter {
       const isComplete = phases.catchUp(clock.now());
       return { count: homes.reduce((sum, home) => sum + phases.dueIn(home), 0), isComplete };
     };
-    return mirror.attempt(() => mirror.read(countIn)) ?? none;
+    return this.#tryRead(countIn) ?? none;
   }
 
   #homes(): number[] {

@@ -63,6 +63,10 @@ interface EagerStartsOptions extends WaitCauses {
   readonly seams: EagerSeams;
   readonly freeSlots: () => number;
   readonly isRunning: (ref: string) => boolean;
+  /** Whether the cancel of a selection has yet to reach the key. */
+  readonly awaitsDecision: (key: string) => boolean;
+  /** How many ready tasks wait only for the sweep of such a cancel. */
+  readonly cancelledCount: () => number;
   readonly onChange: () => void;
 }
 
@@ -168,6 +172,7 @@ export class EagerStarts implements CommitPart {
     // itself.
     if (intake.store.isShared || (seams.clock.isVirtual && !seams.holdsCommits)) return null;
     const task = records.firstTask(addressOf(commit.events), change.name, change.task);
+    if (this.#options.awaitsDecision(task.key)) return null;
     // The task must be its key's first with this name. A later one may abort an earlier task, which must not start meanwhile.
     const isFirst = () => intake.scheduler.isAlone(event) && records.isFirst(task);
     if (intake.store.mirror.attempt(isFirst) !== true) return null;
@@ -254,7 +259,7 @@ export class EagerStarts implements CommitPart {
     const first = this.#waiting.first;
     if (first === undefined || !this.#slotWait.allows(first.sinceMs, elapsedMs)) return false;
     if (needsSorting(first.task, intake) || this.#holdsUpTimer(first.task)) return false;
-    let stored = 0;
+    let stored = -this.#options.cancelledCount();
     for (const { tasks } of Object.values(intake.store.mirror.counts.partitions))
       stored += (tasks?.open ?? 0) - (tasks?.delayed ?? 0);
     return stored <= STORED_MAX && !intake.mayHoldUpPriority;

@@ -50,7 +50,7 @@ import { UnreadStarts } from './unread-starts.ts';
 
 /** How many entries of a partition it takes at a time. */
 const TAKE_MAX = 512;
-const SEARCH_REST_MS = 20;
+const SEARCH_REST_MS = 4;
 
 interface TasksOptions extends TaskEnvironment {
   readonly timeoutMs: number;
@@ -60,6 +60,14 @@ interface TasksOptions extends TaskEnvironment {
   readonly hasStreamReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
   readonly commits: Pick<Commits, 'add'> & HeldCommits;
+}
+
+/** What the tasks need to know of the open decisions, beyond their bars. */
+interface OpenDecisions {
+  /** Whether one of them waits for the starts before it. */
+  readonly needsStarts: boolean;
+  /** See `EagerStartsOptions.cancelledCount`. */
+  readonly cancelledCount: number;
 }
 
 export class Tasks implements LeavingTasks {
@@ -76,6 +84,8 @@ export class Tasks implements LeavingTasks {
   isStopped = false;
   /** While this is true, no task starts, although the pipeline may run. */
   isPaused: boolean;
+  /** Null unless a decision is open. */
+  decisions: OpenDecisions | null = null;
   readonly #options: TasksOptions;
   readonly #records: TaskRecords;
   readonly #shortcut: OutcomeShortcut;
@@ -94,6 +104,7 @@ export class Tasks implements LeavingTasks {
   /** The elapsed time at which it has more to do. */
   #nextMs = Infinity;
   #searchAtMs = 0;
+  #skipsStored = false;
 
   constructor(options: TasksOptions) {
     const { intake, sent, commits, seams, signal } = options;
@@ -160,6 +171,8 @@ export class Tasks implements LeavingTasks {
       ...options,
       records,
       isRunning: (ref) => this.attempts.startOf(ref) !== undefined,
+      awaitsDecision: (key) => options.bars.awaitsDecision?.(key) === true,
+      cancelledCount: () => this.decisions?.cancelledCount ?? 0,
       freeSlots: () => this.queue.freeSlots,
       busyMs: (elapsedMs) => this.attempts.busyMs(elapsedMs),
       isHeldUp: () => this.attempts.isHeldUp,
@@ -248,9 +261,8 @@ export class Tasks implements LeavingTasks {
     this.#unread.step(elapsedMs, { canBegin: !this.isPaused && this.queue.freeSlots > 0 });
   }
 
-  /** The cancel of a selection waits for the starts before it. */
   get leavesStartsUnread(): boolean {
-    return this.#unread.isOn && this.#options.bars.awaitsDecision === null;
+    return this.#unread.isOn && !this.decisions?.needsStarts;
   }
 
   /** Somebody is about to read committed records. See `EagerStarts.reveal`. */
@@ -265,8 +277,6 @@ export class Tasks implements LeavingTasks {
    */
   #startPastDecision(now: Instant): void {
     const { intake, seams } = this.#options;
-    // Each held start would cause a search of its own.
-    this.eager.storeAll();
     if (now.elapsedMs >= this.#searchAtMs) {
       intake.store.mirror.attempt(() => this.attempts.start(now));
       if (this.queue.nextMs > now.elapsedMs) return;
@@ -399,8 +409,14 @@ export class Tasks implements LeavingTasks {
 
   /** Searches the store for tasks again. */
   startOver(): void {
+    this.#skipsStored = false;
     this.#loads = null;
     this.#options.onChange();
+  }
+
+  /** A cancel has just barred every key. So a later task need not wait until a search has passed over them all. */
+  skipStored(): void {
+    this.#skipsStored = true;
   }
 
   #takeDue(now: Instant, mayEnd: boolean): void {
@@ -408,6 +424,8 @@ export class Tasks implements LeavingTasks {
     const { intake } = this.#options;
     const { wake, outcome } = this.#cursors;
     if (this.#loads !== intake.loads) this.#reset();
+    if (this.#skipsStored && this.#options.bars.awaitsDecision !== null) this.queue.skipStored();
+    this.#skipsStored = false;
     this.#backoffs.follow(now);
     if (this.#options.bars.changed.size > 0) this.#followBars();
     const callsMs = intake.store.isShared ? this.#followCalls(now, mayEnd) : Infinity;

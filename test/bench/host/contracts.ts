@@ -28,6 +28,7 @@ export interface HostRequest {
   readonly parts: readonly Part[];
   /** The number of jobs in the backlog. */
   readonly size: number;
+  readonly warmJobs: number;
   readonly directory: string;
 }
 
@@ -55,8 +56,8 @@ export const FLOORS = {
 
 export const AIMS = {
   poll: ['one poll of an admin page, ms', '20'],
-  addP99: ["the route's p99 in a bulk add, ms", '1×'],
-  drainP99: ['the same in a drain', '2×'],
+  addP99: ["the route's p99 in a bulk add, ms", '2×'],
+  drainP99: ['the same in a drain', '1×'],
   emptyP99: ['the same while the queue is emptied', '15'],
   emptied: ['emptying the rest of the backlog, ms', '–'],
   large: ['a job of 100 KB, ms on the main thread', '2×'],
@@ -64,15 +65,16 @@ export const AIMS = {
 
 /** RESULTS.md has these from `jobs` and `memory`. Here they show what `ownThread` and a large backlog change. */
 export const RATES = {
-  flowing: ['100 callers add while the worker runs, per second', '1.2×'],
+  flowing: ['100 callers add while the worker runs, per second', '2×'],
   added: ['added in a pause, per second', '0.6×'],
   queued: ['the same, until the worker has read them all', '–'],
   addCpu: ['the same: processor time for each job, µs', '–'],
-  drained: ['and then drained, per second', '0.8×'],
+  drained: ['and then drained, per second', '1.5×'],
   drainCpu: ['the same: processor time for each job, µs', '–'],
-  awaited: ['64 callers add and await, per second', '0.8×'],
+  awaited: ['64 callers add and await, per second', '1.5×'],
   single: ['one at a time, from add to result, p50 ms', '1.5×'],
   memory: ['memory (PSS) after the first jobs, MiB', '1.2× with `ownThread`'],
+  rss: ['memory (RSS) after all loads, MiB', '1×'],
 } as const;
 
 export type Figure = keyof typeof FLOORS | keyof typeof AIMS | keyof typeof RATES;

@@ -3,8 +3,9 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { type JobData, LOADS, WARM_UP_JOBS } from '../jobs/loads.ts';
-import { cpuSeconds, memoryMib, threadCpuMs } from '../process-cost.ts';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type JobData, LOADS } from '../jobs/loads.ts';
+import { cpuSeconds, memoryMib, rssMib, threadCpuMs } from '../process-cost.ts';
 import { spreadOf } from '../spread.ts';
 import { callAll, dataOf, type Figure, type HostQueue, ROWS, readRequest, report, tell, WORKER } from './contracts.ts';
 
@@ -13,8 +14,9 @@ const FULL_SIZE = 20_000;
 const ADDS_AT_ONCE = 500;
 const POLLS = 9;
 const LARGE_JOBS = 100;
+const RESTING = { ms: 300, cpuSeconds: 0.03 };
 
-const { checkout, ownThread, parts, size, directory } = readRequest();
+const { checkout, ownThread, parts, size, warmJobs, directory } = readRequest();
 const ours = checkout === null ? null : await import('./ours.ts');
 const queue = await open();
 // An idle connection stays open, or a request could meet its end.
@@ -63,6 +65,12 @@ async function withRequests(name: Figure, act: () => Promise<unknown>): Promise<
   return { ms, cpuUs };
 }
 
+/** A cancel resolves before its jobs' records are written. That work must not count against the next part. */
+async function untilResting(): Promise<void> {
+  for (let before = -Infinity; cpuSeconds(queue.pids) - before > RESTING.cpuSeconds; await pause(RESTING.ms))
+    before = cpuSeconds(queue.pids);
+}
+
 async function addBacklog(): Promise<void> {
   for (let left = size; left > 0; left -= ADDS_AT_ONCE)
     await Promise.all(Array.from({ length: Math.min(ADDS_AT_ONCE, left) }, () => queue.add(dataOf(added++))));
@@ -107,6 +115,7 @@ const MEASURES = {
     const { ms } = await withRequests('emptyP99', queue.empty);
     await report('emptied', ms);
     await queue.resume();
+    await untilResting();
   },
   async large() {
     const jobs = scaled(LARGE_JOBS);
@@ -121,8 +130,9 @@ const MEASURES = {
 
 process.on('disconnect', () => process.exit());
 await once(server, 'listening');
-await runJobs(scaled(WARM_UP_JOBS), 100, queue.add);
+await runJobs(scaled(warmJobs), 100, queue.add);
 for (const part of parts) if (part !== 'types') await MEASURES[part]();
+await report('rss', rssMib(queue.pids));
 server.close().closeAllConnections();
 await queue.close();
 process.disconnect?.();

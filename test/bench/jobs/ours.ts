@@ -68,7 +68,7 @@ export function* readSegments(directory: string, topic: string): Iterable<Buffer
 export function countWritten(segments: Iterable<Buffer>): { readonly records: number; readonly bytes: number } {
   const written = { records: 0, bytes: 0 };
   for (const segment of segments) {
-    for (let at = 0; at + BATCH_HEADER_SIZE <= segment.length; ) {
+    for (let at = 0; at + BATCH_HEADER_SIZE <= segment.length;) {
       const { bytes, recordCount } = readBatchHeader(segment, at);
       // The file is filled with zeros in advance.
       if (recordCount === 0) break;

@@ -232,7 +232,7 @@ function secondOfShortRuns({ pids, call }: KeysServer): Promise<LoadSample> {
 }
 
 async function warmUp(server: KeysServer, seconds: number): Promise<void> {
-  for (let runs = 0; runs < WARM_UP_RUNS * seconds; ) runs += (await secondOfShortRuns(server)).perSecond;
+  for (let runs = 0; runs < WARM_UP_RUNS * seconds;) runs += (await secondOfShortRuns(server)).perSecond;
 }
 
 /** The sides are close, and a shared machine's speed can halve within seconds. So they alternate every second. */

@@ -125,7 +125,8 @@ function runs(define: (workflow: Build['workflow']) => Parameters<Build['workflo
   return { listIn: 'event', create };
 }
 
-const only = (input: Stream<unknown>, type: string) => input.filter((_, { event }) => event.type === type);
+const only = (input: Stream<unknown>, type: string) =>
+  input.filter((_, { event }) => event.type === type, { deletes: false });
 const LOOKUP = builtIn('lookup', { table: ofType('list') });
 const rowOf = (data: unknown) => unchecked<{ row: Prices }>(data).row;
 const same = (data: unknown) => data;

@@ -34,7 +34,7 @@ export async function shrink(options: ShrinkOptions): Promise<Failure | null> {
   let tries = 1;
   const mayTry = (): boolean => tries < TRIES_MAX && performance.now() < deadline;
   for (let size = (best?.kept.length ?? 0) >> 1; size >= 1 && mayTry(); size >>= 1) {
-    for (let start = 0; best !== null && start < best.kept.length && mayTry(); ) {
+    for (let start = 0; best !== null && start < best.kept.length && mayTry();) {
       tries += 1;
       const smaller = await attempt(options, [...best.kept.slice(0, start), ...best.kept.slice(start + size)]);
       if (smaller === null) start += size;

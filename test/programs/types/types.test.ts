@@ -110,8 +110,8 @@ types('a plugin that imports only threadkeeper/plugin has a typed app, without s
   assert.match(compile({ plugin }), /^.*'stop' does not exist on type 'PluginApp'\.\n$/);
 });
 
-types('the operator of docs/operators.md compiles', () => {
-  const operator = readPage('docs/operators.md').files.get('total.mjs');
+types('the operator of docs/writing-plugins.md compiles', () => {
+  const operator = readPage('docs/writing-plugins.md').files.get('total.mjs');
   assert.ok(operator);
   assert.is(compile({ operator }), '');
 });

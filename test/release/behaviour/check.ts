@@ -33,13 +33,19 @@ function expectedFor({ program, subject, before, after }: Difference, entries: r
   let expected = before;
   for (const entry of entries) {
     if (!entry.behaviour?.programs.includes(program)) continue;
-    const { correct = () => expected, added } = entry.behaviour;
-    const known = correct(expected, subject);
+    const { correct = () => expected, added, addedFields } = entry.behaviour;
+    const known = withAddedFields(correct(expected, subject), after, addedFields);
     const corrected = added === undefined ? known : withAdded(known, after, added);
     if (!isDeepStrictEqual(corrected, expected)) applied.push(entry);
     expected = corrected;
   }
   return { expected, applied };
+}
+
+/** Takes the change's line wherever it differs only by those fields. */
+function withAddedFields(expected: Lines, after: Lines, fields: RegExp | undefined): Lines {
+  if (fields === undefined) return expected;
+  return expected.map((line, at) => (after[at]?.replaceAll(fields, '') === line ? after[at] : line));
 }
 
 /** Inserts the lines that the change has added, if they match. */

@@ -22,12 +22,17 @@ export const PROGRAMS = {
   handovers: { play: playHandovers, seeds: 2, isInRealTime: false },
   backlogs: { play: playBacklogs, seeds: 1, isInRealTime: false },
   workflows: { play: playWorkflows, seeds: 4, isInRealTime: false },
-  'stored-jobs': { play: storedBy(playJobs), seeds: 2, isInRealTime: false },
+  // Without the cancel of a selection, here and for workflows. Its sweep may take another number of commits, which shifts all later ids.
+  'stored-jobs': {
+    play: storedBy((scene) => playJobs(scene, { cancelsSelections: false })),
+    seeds: 2,
+    isInRealTime: false,
+  },
   'stored-deeds': { play: storedBy(playDeeds), seeds: 1, isInRealTime: false },
   // Without events, because an unread one is now a dead letter. That takes an id, which changes all later ones.
   // Without a retry of all runs, because that no longer writes the failed ones.
   'stored-workflows': {
-    play: storedBy((scene) => playWorkflows(scene, { sends: 0, ending: ['cancel'] })),
+    play: storedBy((scene) => playWorkflows(scene, { sends: 0, ending: [] })),
     seeds: 2,
     isInRealTime: false,
   },

@@ -19,6 +19,9 @@ const GENERATED_IDS = [
   /(?<=^\{"specversion":"1.0","id":")[\w-]+(?=".*"type":"threadkeeper\.(key|note)")/,
 ];
 
+/** The release lacks this attribute, and its traces cannot say which events have it. */
+const FILLED_TIME = /,\\*"filledtime\\*":\\*"[^"]*"/g;
+
 function withoutIds(text: string): string {
   return GENERATED_IDS.reduce((rest, id) => rest.replace(id, 'ID'), text);
 }
@@ -72,7 +75,7 @@ class StoringScene extends Scene {
     if (topic === undefined) return;
     const reader = await eventLog.reader(topic);
     // The partition's znode has its high watermark.
-    for (let offset = this.#offsets.get(path) ?? 0; offset < Number(text); ) {
+    for (let offset = this.#offsets.get(path) ?? 0; offset < Number(text);) {
       const { events, next } = await reader.read(Number(partition), offset, 1 << 20);
       for (const { event } of events) this.#note(`${topic} ${event.partitionkey}`, JSON.stringify(event));
       offset = next;
@@ -81,6 +84,6 @@ class StoringScene extends Scene {
   }
 
   #note(subject: string, text: string): void {
-    this.#stored.note(withoutIds(subject), withoutIds(text));
+    this.#stored.note(withoutIds(subject), withoutIds(text.replace(FILLED_TIME, '')));
   }
 }

@@ -41,7 +41,7 @@ export async function waitingDefinitionsOf(root: string) {
   const priced = (values: Stream<number>) =>
     values
       .filter((value) => !isRow(value))
-      .lookup(values.filter(isRow))
+      .lookup(values.filter(isRow, { deletes: false }))
       .scan((total, pair) => chained(total, weightOf(pair)), 0);
   return [
     define('pairs', pairs),

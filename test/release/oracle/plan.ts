@@ -142,6 +142,8 @@ function drawSources(dice: Prng, input: Input, { unitMs, idles }: { unitMs: numb
   return Array.from({ length: dice.chance(0.1) ? 2 : 1 }, () => {
     const options = {
       ...(hasOwnTime && { time: { function: dice.pick(['timeAsNumber', 'timeAsDate', 'timeAsString']) } }),
+      // The release makes no dead letters of them.
+      discarded: null,
       ...someOf(dice, { outOfOrderMs: dice.between(0, 4) * unitMs, discarded: 'discards' }, 0.6),
       ...someOf(dice, { aheadMs: dice.pick([0, FAR_AHEAD_MS]), idleMs: 24 * HOUR_MS }, idles ? 0 : 0.15),
       ...(idles && { idleMs: IDLE_MS }),

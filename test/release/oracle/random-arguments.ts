@@ -112,7 +112,8 @@ export class Arguments {
       ...this.#commonRules(),
       { by: 'percentile', of: this.#number(), p: dice.pick([0, 50, 90, 100]) },
       { by: dice.pick(['first', 'last']), of: this.#part() },
-      { by: 'collect', of: this.#part(), ...someOf(dice, { max: 2 }) },
+      // Without `max`, the release keeps 100.
+      { by: 'collect', of: this.#part(), max: dice.pick([2, 100]) },
       this.#top(['weight']),
       this.#top([mayFailOften ? 'amount' : 'weight']),
     ]);
@@ -121,7 +122,8 @@ export class Arguments {
   #commonRules(): readonly object[] {
     const { dice } = this;
     return [
-      { by: 'count', ...someOf(dice, { of: this.#part() }) },
+      // Not `fewOrNone`: the release counts its `false`.
+      { by: 'count', ...someOf(dice, { of: this.use(['few', 'amountOrNone', 'same']) }) },
       { by: dice.pick(['sum', 'mean']), of: this.#number() },
       { by: dice.pick(['min', 'max']), of: this.#number(), ...someOf(dice, { take: this.#part() }) },
       { by: 'distinct', of: this.#part() },

@@ -5,6 +5,7 @@ import { Arguments, type Outline, someOf } from './random-arguments.ts';
 import { drawEnds, type Kept } from './random-ends.ts';
 import type { Reference, Step } from './steps.ts';
 import { hasState, isRekeyed, regroups, type Stream, unreadIn, upTo, valuesUpTo } from './streams.ts';
+import { givesWrongTables } from './wrong-tables.ts';
 
 /** Results grow by a factor in each join or hopping window. */
 const VOLUME_MAX = 6;
@@ -39,7 +40,8 @@ type Drafter = (args: Arguments, own: Stream, other: Stream, third: Stream) => D
 
 /** Each returns null if it does not fit its inputs. */
 const DRAFTS: Readonly<Record<string, Drafter>> = {
-  filter: (args) => ({ calls: [['filter', args.use(['most'])]] }),
+  // The release ignores the option, and never deletes.
+  filter: (args) => ({ calls: [['filter', args.use(['most']), { deletes: false }]] }),
   map(args) {
     // `NaN` may pass, and would then show how far a stopped definition had come.
     const mistakes = args.outline.blocks ? (['undefined'] as const) : (['undefined', 'NaN'] as const);
@@ -72,12 +74,13 @@ const DRAFTS: Readonly<Record<string, Drafter>> = {
     const ofKind =
       'session' in kind
         ? someOf(args.dice, { time: 'start' }, 0.5)
-        : someOf(args.dice, { lateMs: args.span(1, 8) }, 0.4);
+        : // Without `lateMs`, only this build counts a late value in a kept window.
+          { lateMs: 0, ...someOf(args.dice, { lateMs: args.span(1, 8) }, 0.4) };
     const early = someOf(args.dice, { early: true }, args.outline.isDashboard ? 0.7 : 0.35);
     const options = { ...args.options(), ...early, ...ofKind };
     return {
       calls: [['window', kind, options], args.windowResult(kind)],
-      repeats: 'early' in options || 'lateMs' in options,
+      repeats: 'early' in options || ('lateMs' in options && options.lateMs !== 0),
       volume: own.volume * ('hopping' in kind ? 2 : 1) * ('early' in options ? 1.5 : 0.7),
       // In other sessions, a late value may begin one that covers a final one. 0.1.3 drops that from the history.
       fitsHistory: !('session' in kind) || 'time' in options,
@@ -92,7 +95,8 @@ const DRAFTS: Readonly<Record<string, Drafter>> = {
   },
   lookup(args, _, other) {
     const by = someOf(args.dice, { by: args.use(['groupOrNull']) }, 0.35);
-    const options = { ...args.options({ ttlMs: args.span(2, 8), historyMs: args.span(1, 6) }), ...by };
+    // The release passes a value that is older than the history on, without its row.
+    const options = { ...args.options({ ttlMs: args.span(2, 8), historyMs: args.span(200, 400) }), ...by };
     return { calls: [['lookup', referenceTo(other), options]], others: [other], gathers: 'by' in by };
   },
   combineLatest: (args, own, other) => ({
@@ -186,13 +190,20 @@ class Sketch {
 }
 
 export function drawSteps(dice: Prng, outline: Outline): DrawnSteps {
+  for (;;) {
+    const drawn = drawAnySteps(dice, outline);
+    if (!givesWrongTables(drawn.steps)) return drawn;
+  }
+}
+
+function drawAnySteps(dice: Prng, outline: Outline): DrawnSteps {
   const args = new Arguments(dice, outline);
   const sketch = new Sketch(args);
   const maybe = (share: number, kinds: readonly string[]) => (dice.chance(share) ? [dice.pick(kinds)] : []);
   for (const source of sketch.open)
     if (dice.chance(0.15)) sketch.addChain([...maybe(0.6, BEFORE_CALLS), 'mapAsync'], source);
   const added = outline.isDashboard ? dice.pick([0, 0, 1, 2]) : dice.between(1, 7);
-  for (const count = sketch.steps.length + added; sketch.steps.length < count; )
+  for (const count = sketch.steps.length + added; sketch.steps.length < count;)
     sketch.add(dice.pick(KINDS), sketch.pick());
   const trunks = unreadIn(sketch.open);
   for (let branches = outline.isDashboard ? dice.between(2, 4) : 0; branches > 0; branches -= 1) {

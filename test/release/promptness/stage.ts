@@ -91,7 +91,8 @@ export class Stage {
           atMs: this.#startedMs + atMs,
         });
     }
-    const [letter] = this.#topology.deadLetters();
+    // A feeder's past events are late on purpose.
+    const letter = this.#topology.deadLetters().find(({ setAside }) => setAside === undefined);
     if (letter !== undefined) throw new Error(`${letter.pipeline} has a dead letter: ${letter.cause.message}`);
     await this.#topology.close();
     this.#topology = undefined;

@@ -152,7 +152,7 @@ t('on Kafka, a rebalance ends it, and a repeat works once the other worker has s
 
 const DOUBTS = {
   'its partitions were assigned again': null,
-  'the definition has no position in topic numbers': [],
+  'the stream has no position in topic numbers': [],
 };
 
 for (const [cause, position] of Object.entries(DOUBTS)) {

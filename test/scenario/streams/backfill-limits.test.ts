@@ -1,4 +1,4 @@
-/** What a backfill refuses, whether its advice works, and what it replaces once retention has removed events. */
+/** What a backfill refuses, and whether its advice works. */
 
 import { definePipeline, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
@@ -6,7 +6,7 @@ import { startTestEnsemble, type TestTopology, testTopology, VirtualClock } from
 import { grow } from '../../support/growth-results.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { unchecked } from '../../support/unchecked.ts';
-import { Site, valuesOf } from './backfill-support.ts';
+import { removeUpTo, Site, valuesOf } from './backfill-support.ts';
 import { add, at, numbers, START_MS, SUM } from './support.ts';
 
 const t = suite('scenario/streams/backfill-limits', { timeoutMs: 120_000 });
@@ -55,10 +55,6 @@ async function refusalOf(backfill: Promise<unknown>): Promise<string> {
   );
   assert.instance(error, RangeError);
   return (error as RangeError).message;
-}
-
-function advisedFrom(refusal: string): { readonly timeMs: number } {
-  return { timeMs: Date.parse(/Set from \(--from\) to (\S+Z)/.exec(refusal)?.[1] ?? '') };
 }
 
 t('it names what it cannot backfill, and refuses wrong options', async () => {
@@ -192,23 +188,6 @@ for (const [name, step] of Object.entries(TIMED)) {
   });
 }
 
-t('it warns where a table may have values that only the removed events of a compacted input gave', async () => {
-  const definition = defined((values) => {
-    values.map(scaled).keep({ name: 'latest' });
-    values.filter((value) => value > 1).keep({ name: 'large' });
-    values.keyBy((value) => String(value)).keep({ name: 'seen' });
-  });
-  for (const cleanup of ['compact', 'delete'] as const) {
-    await simulate(definition, { topics: { numbers: { cleanup } } });
-    await kit.publish(numbers, [at(1, 'a', 2), at(2, 'a', 1)]);
-    const warned = [];
-    for (const table of ['p/latest', 'p/large', 'p/seen'])
-      for (const text of (await kit.backfill(table, { dryRun: true })).warnings)
-        warned.push(`${table} ${/^topic numbers is compacted, .* step (\w+) /.exec(text)?.[1]}`);
-    assert.equal(warned, cleanup === 'compact' ? ['p/large filter', 'p/seen keyBy'] : []);
-  }
-});
-
 t('a compacted input may fill a table or a group, but no total of its values', async () => {
   const definition = defined((values) => {
     values.map(scaled).scan(add, 0).keep({ name: 'totals' });
@@ -222,7 +201,7 @@ t('a compacted input may fill a table or a group, but no total of its values', a
   await kit.publish(numbers, [at(1, 'a', 1), at(2, 'a', 2), at(3, 'b', 4)]);
   assert.match(
     await refusalOf(kit.backfill('p/totals')),
-    'topic numbers is compacted, so it lacks the earlier values that step scan',
+    'topic numbers is or was compacted, so it lacks the earlier values that step scan',
   );
   factor = 10;
   await kit.backfill('p/latest');
@@ -230,11 +209,6 @@ t('a compacted input may fill a table or a group, but no total of its values', a
   await kit.reprocess('p');
   assert.equal(await valuesOf(kit, 'p/totals'), { a: 30, b: 40 });
 });
-
-async function removeUpTo(app: Runtime, offsets: readonly number[]): Promise<void> {
-  const topic = await (await app.eventLog()).openTopic('numbers');
-  for (const [partition, offset] of offsets.entries()) await topic.partition(partition).removeBefore(offset);
-}
 
 t('it does not read across a growth, until the events from before that are gone', async () => {
   const app = await site.deploy(
@@ -246,7 +220,7 @@ t('it does not read across a growth, until the events from before that are gone'
   await grow(app, 2, 'numbers');
   assert.match(await refusalOf(app.backfill('p')), /topic numbers has grown.*Wait until retention has removed/);
   await removeUpTo(app, [1]);
-  await app.backfill('p', { from: advisedFrom(await refusalOf(app.backfill('p'))) });
+  await app.backfill('p');
   assert.is(await app.stateOf('p', 'a'), 1);
 });
 
@@ -266,13 +240,9 @@ t(
     await simulate(definition, WEEK);
     await live(400, (day) => (day === 0 ? ['a', 'b', 'old'] : ['a', 'b']));
     factor = 10;
-    const refusal = await refusalOf(kit.backfill('p'));
-    assert.match(refusal, 'topic numbers no longer has its first events');
-    const from = advisedFrom(refusal);
-    assert.is(await refusalOf(kit.backfill('p', { from: { timeMs: from.timeMs - 1 } })), refusal);
-    const kept = Math.ceil((from.timeMs - START_MS) / DAY_MS);
+    assert.match((await kit.backfill('p')).warnings.join(), 'topic numbers no longer has its first events');
+    const kept = (await historyOf('a')).indexOf(10);
     assert.ok(kept >= 392 && kept <= 394, `${kept}`);
-    await kit.backfill('p', { from });
     const days = (corrected: number) => [...Array(kept).fill(1), ...Array(corrected).fill(10)];
     assert.equal(
       [await historyOf('a'), await historyOf('b'), await historyOf('old')],
@@ -286,21 +256,18 @@ t(
   },
 );
 
-t('with a partition that retention has emptied, the advised from still works a while later', async () => {
+t('with a partition that retention has emptied, its keys stay, and the others are corrected', async () => {
   await simulate(
     defined((values) => values.map(scaled).keep()),
     { topics: { numbers: { partitions: 2, retentionMs: 7 * DAY_MS } } },
   );
   await live(20, (day) => (day === 0 ? ['a', 'd'] : ['a']));
   factor = 10;
-  await kit.advance(DAY_MS / 2);
-  const from = advisedFrom(await refusalOf(kit.backfill('p')));
-  await kit.advance(600_000);
-  await kit.backfill('p', { from });
+  await kit.backfill('p');
   assert.equal(await valuesOf(kit, 'p'), { a: 10, d: 1 });
 });
 
-t('a retention that was raised after it had emptied the input allows no earlier from', async () => {
+t('a retention that was raised after it had emptied the input deletes no window', async () => {
   const definition = defined((values) =>
     values
       .window(DAYS)
@@ -312,20 +279,25 @@ t('a retention that was raised after it had emptied the input allows no earlier 
   await app.publish(numbers, [daysAgo(3), daysAgo(0)]);
   await app.catchUp('p');
   await removeUpTo(app, [2]);
-  await refusalOf(app.backfill('p', { from: { timeMs: Date.now() - 5 * DAY_MS } }));
-  assert.is((await app.historyOf('p', 'a')).length, 1);
+  await app.advanceTime('p', Date.now() + 2 * DAY_MS);
+  await app.backfill('p', { from: { timeMs: Date.now() - 5 * DAY_MS } });
+  assert.is((await app.historyOf('p', 'a')).length, 2);
 });
 
-t('from leaves room for a dedupe, whose first copy of a value may be gone', async () => {
-  const earliestWith = async (withinMs: number) => {
+t('it leaves room for a dedupe, whose first copy of a value may be gone', async () => {
+  const keptWith = async (withinMs: number) => {
+    factor = 1;
+    const days = (values: Stream<number>) => values.dedupe({ withinMs }).map(scaled).window(DAYS).aggregate(SUM);
     await simulate(
-      defined((values) => values.dedupe({ withinMs }).window(DAYS).aggregate(SUM).keep()),
+      defined((values) => days(values).keep({ historyMs: 400 * DAY_MS })),
       WEEK,
     );
     await live(20);
-    return advisedFrom(await refusalOf(kit.backfill('p'))).timeMs;
+    factor = 10;
+    await kit.backfill('p');
+    return (await kit.historyOf<{ sum: number }>(unchecked('p'), 'a')).findIndex(({ sum }) => sum === 10);
   };
-  assert.is((await earliestWith(2 * DAY_MS)) - (await earliestWith(DAY_MS)), DAY_MS);
+  assert.is((await keptWith(2 * DAY_MS)) - (await keptWith(DAY_MS)), 1);
 });
 
 const OF_ANY_AGE: Record<string, (values: Stream<number>) => Stream<unknown>> = {
@@ -344,7 +316,7 @@ for (const [name, step] of Object.entries(OF_ANY_AGE)) {
       WEEK,
     );
     await live(20);
-    const cause = `the state of step ${name} has events from before`;
+    const cause = `the state of step ${name} has events that are gone`;
     assert.match(await refusalOf(kit.backfill('p')), cause);
     assert.match(await refusalOf(kit.backfill('p', { from: { timeMs: START_MS + 18 * DAY_MS } })), cause);
   });
@@ -359,53 +331,39 @@ t('with all events stored, the way out for a scan is to leave out from', async (
   assert.is(await kit.stateOf('p', 'a'), 10);
 });
 
-t('a window that has been open since before from needs an earlier from, or a wait', async () => {
-  await simulate(
-    defined((values) => values.window(DAYS).aggregate(SUM).keep()),
-    WEEK,
-  );
-  await live(20);
-  const refusal = await refusalOf(kit.backfill('p', { from: { timeMs: START_MS + 19 * DAY_MS + 1000 } }));
-  assert.match(refusal, 'step window has been open since before');
-  await kit.backfill('p', { from: advisedFrom(refusal) });
+t('a window that still holds events that are gone needs a wait', async () => {
   await simulate(
     defined((values) => values.window({ months: {} }).aggregate(SUM).keep()),
     WEEK,
   );
   await live(20);
   assert.match(await refusalOf(kit.backfill('p')), 'Wait until the time of p has reached 2024-02-01T00:00:00.000Z');
-  await kit.advance(10 * DAY_MS);
-  await kit.publish(numbers, [at(29 * 86_400, 'a', 1)]);
-  await kit.advance(4 * DAY_MS);
+  await kit.advance(14 * DAY_MS);
   await kit.advanceTime('p', Date.UTC(2024, 1, 1));
-  await kit.backfill('p', { from: advisedFrom(await refusalOf(kit.backfill('p'))) });
+  const before = await kit.stateOf('p', 'a');
+  assert.equal([(await kit.backfill('p')).changed, await kit.stateOf('p', 'a')], [0, before]);
 });
 
-t('steps with new names are no obstacle, and their results are partial', async () => {
-  const build = (suffix: string) =>
-    definePipeline('p', (from) => {
-      const values = from(numbers, { aheadMs: 0 });
-      values.scan(add, 0, { name: `scan${suffix}` }).keep({ name: 'totals' });
-      const windows = values.window({ tumbling: { sizeMs: 1e12 } }, { name: `window${suffix}`, early: true });
-      windows
-        .aggregate(SUM)
-        .map(({ sum }) => sum)
-        .keep({ name: 'sums' });
+t('the advice for a total works with a step that has no name, and its copy says that it is partial', async () => {
+  const build = (hasCopy: boolean) =>
+    defined((values) => {
+      values.scan(add, 0).keep();
+      if (hasCopy) values.scan(add, 0, { name: 'copy' }).keep({ name: 'left' });
     });
-  const now = (data: number) => ({ type: 'value', partitionkey: 'a', data });
   const one = { topics: { numbers: { partitions: 1 } } };
-  let app = await site.deploy(build(''), one);
-  for (const value of [1, 2]) await app.publish(numbers, [now(value)]);
+  let app = await site.deploy(build(false), one);
+  for (const value of [1, 2]) await app.publish(numbers, [at(value, 'a', value)]);
   await app.catchUp('p');
   await removeUpTo(app, [1]);
-  assert.match(await refusalOf(app.backfill('p')), 'give it a new name, deploy that, and repeat the backfill');
-  app = await site.deploy(build('-2'), one);
-  await app.publish(numbers, [now(4)]);
-  const { warnings } = await app.backfill('p', { from: advisedFrom(await refusalOf(app.backfill('p'))) });
-  assert.equal([await valuesOf(app, 'p/totals'), await valuesOf(app, 'p/sums')], [{ a: 6 }, { a: 6 }]);
-  assert.match(warnings.join(), 'step scan-2 lacks the events that retention has removed');
-  const partial = (await app.status()).notices?.find(({ code }) => code === 'kept-partial');
-  assert.match(partial?.detail ?? '', 'a partial result for 2 keys');
+  assert.match(await refusalOf(app.backfill('p')), /keep this step, and deploy a copy.*its values are partial/);
+  app = await site.deploy(build(true), one);
+  await app.publish(numbers, [at(4, 'a', 4)]);
+  await app.catchUp('p');
+  const { tables, warnings } = await app.backfill('p');
+  assert.equal([tables, await app.stateOf('p', 'a')], [['p/left'], 7]);
+  assert.match(warnings.join(), /it leaves out p: the state of step scan.*step copy lacks the events that are gone/);
+  for await (const entry of app.states('p/left'))
+    assert.equal(entry, { key: 'a', state: 6, timers: [], partial: true });
 });
 
 t('it ends if retention removes events that it has yet to read', async () => {

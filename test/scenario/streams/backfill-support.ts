@@ -1,6 +1,7 @@
 /** What the tests of backfills share. */
 
-import type { PipelineDefinition } from '../../../plugins/streams/index.ts';
+import type { PipelineDefinition, Stream } from '../../../plugins/streams/index.ts';
+import { loadConfig } from '../../../runtime/app/config/load.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { start } from '../../support/start-runtime.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
@@ -15,20 +16,24 @@ export class Site {
 
   async deploy(definition: PipelineDefinition, more: object = {}): Promise<Runtime> {
     await this.#runtime?.close();
-    const ensemble = { replicas: 1, clientPort: null, dataDir: this.dataDir, forceSync: false };
-    const config = {
-      ensemble,
-      propagator: 'log',
-      topics: { numbers: { partitions: 2 } },
-      pipelines: [definition],
-      ...more,
-    };
     this.#runtime = await start({
       cwd: this.directory.path,
-      config: unchecked(config),
+      config: unchecked(this.#configOf(definition, more)),
       log: (_, text) => this.lines.push(text),
     });
     return this.#runtime;
+  }
+
+  /** Deploys without a restart. */
+  async reload(definition: PipelineDefinition, more: object = {}): Promise<void> {
+    const inline = this.#configOf(definition, more);
+    const { config: wanted } = await loadConfig({ inline, env: {}, cwd: this.directory.path });
+    await this.#runtime?.pipelines.reload({ wanted });
+  }
+
+  #configOf(definition: PipelineDefinition, more: object) {
+    const ensemble = { replicas: 1, clientPort: null, dataDir: this.dataDir, forceSync: false };
+    return { ensemble, propagator: 'log', topics: { numbers: { partitions: 2 } }, pipelines: [definition], ...more };
   }
 
   get dataDir(): string {
@@ -48,6 +53,16 @@ export async function valuesOf(app: Pick<Runtime, 'states'>, table: string): Pro
   const values: Record<string, unknown> = {};
   for await (const { key, state } of app.states(table)) values[key] = state;
   return values;
+}
+
+export async function removeUpTo(app: Runtime, offsets: readonly number[]): Promise<void> {
+  const topic = await (await app.eventLog()).openTopic('numbers');
+  for (const [partition, offset] of offsets.entries()) await topic.partition(partition).removeBefore(offset);
+}
+
+/** Behind this step, no backfill starts by itself. So a test can see what a deploy leaves until then. */
+export function afterCall<Value>(values: Stream<Value>): Stream<Value> {
+  return unchecked(values.mapAsync(async (value) => unchecked<object>(value)));
 }
 
 /** A service whose calls wait while it is closed. */

@@ -72,14 +72,12 @@ for (const [name, build] of Object.entries({ separate: totals, merged: merging }
   t(`with ${name} partitions, a topic that was created again lacks the earlier events, until a reprocess`, async () => {
     let app = await site.deploy(build(1));
     await feed(app, at(1, 'a', 1), at(2, 'b', 2));
-    await untilInputsAreNoted(app);
     app = await site.deploy(build(1), { pipelines: [], topics: {} });
     await (await app.eventLog()).deleteTopic('numbers');
     app = await site.deploy(build(1));
     await feed(app, at(3, 'a', 4));
-    await untilInputsAreNoted(app);
     const before = await valuesOf(app, 'p');
-    await assert.rejects(app.backfill('p'), /the state of step scan has events from before/);
+    await assert.rejects(app.backfill('p'), /the state of step scan has events that are gone/);
     assert.equal(await valuesOf(app, 'p'), before);
     await app.reprocess('p');
     await app.catchUp('p');
@@ -102,7 +100,7 @@ t('after a reprocess with downstream, it skips the earlier results that its defi
   assert.equal(await valuesOf(app, 'p'), { a: 10, b: 20 });
 });
 
-t('a partition that keepHandledMs has emptied has none of the last days', async () => {
+t('a partition that keepHandledMs has emptied keeps its values', async () => {
   const topics = { numbers: { partitions: 1, retentionMs: 7 * DAY_MS, keepHandledMs: 3_600_000 } };
   const app = await site.deploy(
     defined((values) => values.keep()),
@@ -110,7 +108,8 @@ t('a partition that keepHandledMs has emptied has none of the last days', async 
   );
   await feed(app, at(1, 'a', 1));
   await removeFirstEvent(app);
-  await assert.rejects(app.backfill('p', { from: { timeMs: Date.now() - DAY_MS } }), /no longer has its first events/);
+  assert.match((await app.backfill('p')).warnings.join(), 'no longer has its first events');
+  assert.is(await app.stateOf('p', 'a'), 1);
 });
 
 for (const isCut of [false, true]) {
@@ -125,10 +124,42 @@ for (const isCut of [false, true]) {
     const move = ['events', 'move', '--all', '--to', `kafka://${brokers}`, '--client-port', `${app.clientPorts[0]}`];
     assert.is((await typeCommand(move)).exitCode, 0);
     app = await site.deploy(totals(10), { ...common, propagator: { use: 'kafka', options: { brokers } } });
-    if (isCut) await assert.rejects(app.backfill('p'), /the state of step scan has events from before/);
+    if (isCut) await assert.rejects(app.backfill('p'), /the state of step scan has events that are gone/);
     else await app.backfill('p');
     assert.is(await app.stateOf('p', 'a'), isCut ? 3 : 30);
   });
 }
+
+t('after a restore, whose offsets jump, it announces its events, and so does a reprocess', async () => {
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: site.dataDir, forceSync: false };
+  const backup = `${site.dataDir}-backup`;
+  let app = await site.deploy(totals(1), { ensemble });
+  await feed(app, at(1, 'a', 1));
+  assert.is((await typeCommand(['backup', backup, '--client-port', `${app.clientPorts[0]}`])).exitCode, 0);
+  app = await site.deploy(totals(10), { ensemble: { ...ensemble, dataDir: backup } });
+  await feed(app, at(2, 'a', 2));
+  const reads = [{ topic: 'numbers', offsets: 2 }];
+  assert.equal([(await app.backfill('p')).reads, await app.stateOf('p', 'a')], [reads, 30]);
+  assert.equal((await app.reprocess('p', { dryRun: true })).reads, reads);
+});
+
+t('it announces its events also if Kafka is another Threadkeeper that was restored', async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const brokerOn = (dataDir: string) =>
+    start({ config: { ensemble: { replicas: 1, clientPort: 0, dataDir, forceSync: false, kafkaPort } }, log() {} });
+  const onKafka = { propagator: { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}` } }, topics: {} };
+  const event = (second: number) => at(second, 'a', 1);
+  broker = await brokerOn(`${site.dataDir}-broker`);
+  const sender = definePipeline('other', (from) => from(numbers).to('copies'));
+  await (await site.deploy(sender, onKafka)).publish(numbers, [1, 2, 3].map(event));
+  const backup = `${site.dataDir}-backup`;
+  assert.is((await typeCommand(['backup', backup, '--client-port', `${broker.clientPorts[0]}`])).exitCode, 0);
+  await site.close();
+  await broker.close();
+  broker = await brokerOn(backup);
+  const app = await site.deploy(totals(1), onKafka);
+  await feed(app, event(4), event(5));
+  assert.equal((await app.backfill('p', { dryRun: true })).reads, [{ topic: 'numbers', offsets: 5 }]);
+});
 
 t.run();

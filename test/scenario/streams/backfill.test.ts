@@ -1,4 +1,4 @@
-/** A backfill on the event log: what it covers and computes, its switch, what ends it, and the notice that calls for it. */
+/** A backfill on the event log: what it covers and computes, its switch, and what ends it. */
 
 import fs from 'node:fs';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
@@ -45,26 +45,17 @@ function scratchStores(): readonly string[] {
   return fs.readdirSync(site.dataDir, { recursive: true, encoding: 'utf8' }).filter((name) => /@9\d{6}$/.test(name));
 }
 
-t('a table that a deploy adds gets a notice, and its command fills the table and ends the notice', async () => {
-  const before = (values: Stream<number>) => values.scan(add, 0, { name: 'sum' }).keep({ name: 'sums' });
-  let app = await site.deploy(defined(before));
-  await feed(app, at(1, 'a', 1), at(2, 'b', 2), at(3, 'a', 4));
-  assert.is(await noticeOf(app, 'lacks-past'), undefined);
-  const next = defined((values) => {
-    before(values);
-    values.scan((count) => count + 1, 0, { name: 'count' }).keep({ name: 'counts' });
-    values.keep({ name: 'last' });
-  });
-  app = await site.deploy(next);
+t('it reports what it has read and changed, lasts through a restart, and leaves no files', async () => {
+  const counting = (step: number) =>
+    defined((values) => {
+      values.scan(add, 0, { name: 'sum' }).keep({ name: 'sums' });
+      values.scan((count) => count + step, 0, { name: 'count' }).keep({ name: 'counts' });
+    });
+  await feed(await site.deploy(counting(0)), at(1, 'a', 1), at(2, 'b', 2), at(3, 'a', 4));
+  let app = await site.deploy(counting(1));
   await feed(app, at(4, 'a', 8));
-  app = await site.deploy(next);
-  const { detail = '', advice = '?' } = (await eventually(() => noticeOf(app, 'lacks-past'))) ?? {};
-  assert.match(detail, 'tables p/counts, p/last lack the events from before');
-  assert.match(advice, 'threadkeeper events backfill p/counts && threadkeeper events backfill p/last');
-  assert.ok(site.lines.some((line) => line.includes(advice)));
-  const report = await app.backfill('p/counts');
   const reads = [{ topic: 'numbers', offsets: 4 }];
-  assert.equal(report, {
+  assert.equal(await app.backfill('p/counts'), {
     pipeline: 'p',
     tables: ['p/counts'],
     steps: ['count'],
@@ -75,10 +66,7 @@ t('a table that a deploy adds gets a notice, and its command fills the table and
     warnings: [],
   });
   assert.equal(await valuesOf(app, 'p/counts'), { a: 3, b: 1 });
-  assert.match((await noticeOf(app, 'lacks-past'))?.detail ?? '', 'table p/last lacks');
-  await app.backfill('p/last');
-  assert.is(await noticeOf(app, 'lacks-past'), undefined);
-  app = await site.deploy(next);
+  app = await site.deploy(counting(1));
   await feed(app, at(5, 'b', 16));
   assert.equal(await valuesOf(app, 'p/counts'), { a: 3, b: 2 });
   assert.equal(await valuesOf(app, 'p/sums'), { a: 13, b: 18 });
@@ -273,7 +261,7 @@ async function startHeld(options: Parameters<Runtime['backfill']>[1] = {}) {
 t('until its switch it writes to no topic, status shows it, and the definition runs on', async () => {
   const { app, service, backfill, ends } = await startHeld();
   assert.equal(await endsOf(app), ends);
-  assert.equal((await noticeOf(app, 'backfilling'))?.progress, { done: 0, total: 4 });
+  assert.equal((await noticeOf(app, 'backfilling'))?.progress, { done: 2, total: 4 });
   assert.equal((await app.backfill('p', { dryRun: true })).calls, ['mapAsync']);
   await assert.rejects(app.backfill('p'), /already has a backfill in progress/);
   await feed(app, at(4, 'a', 1000));
@@ -341,7 +329,7 @@ t('its calls stay within the concurrency, and a live call goes first', async () 
   assert.is(await app.stateOf('p', 'a'), 10);
 });
 
-t('if its switch is interrupted, a finding outlasts a restart, and a repeat ends it', async () => {
+t('if its switch is interrupted, a finding says so, and the next start finishes it', async () => {
   await feed(await site.deploy(totals(1)), at(1, 'a', 1), at(2, 'b', 2));
   let app = await site.deploy(totals(10));
   const { store } = app.pipelines.keys.statesOf('p');
@@ -350,10 +338,10 @@ t('if its switch is interrupted, a finding outlasts a restart, and a repeat ends
   await assert.rejects(app.backfill('p'), /was interrupted in its switch, so repeat it/);
   store.mirror.commit = commit;
   assert.equal(await valuesOf(app, 'p'), { a: 1, b: 2 });
+  const findingOf = async () => (await app.statusOf('p')).signs?.unfinishedBackfill;
+  assert.equal(await findingOf(), ['p']);
   app = await site.deploy(totals(10));
-  const findingOf = async () => (await app.status()).findings?.find(({ code }) => code === 'backfill-unfinished');
-  assert.match((await eventually(findingOf))?.advice ?? '', 'threadkeeper events backfill p');
-  await app.backfill('p');
+  await eventually(() => site.lines.some((line) => line.includes('the backfill of p is done')));
   await feed(app, at(3, 'a', 4));
   assert.equal([await valuesOf(app, 'p'), await findingOf()], [{ a: 50, b: 20 }, undefined]);
 });

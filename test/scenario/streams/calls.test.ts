@@ -361,10 +361,10 @@ t('a chain that cannot work is refused, with what to write instead', () => {
   const refusals: [(values: Stream<number>, from: From) => Stream<unknown, unknown>, RegExp][] = [
     [
       (values) => values.scan(add, 0).map(String).mapAsync(call),
-      /cannot follow step scan, which has state.*second definition/,
+      /cannot follow step scan, which has state.*second stream/,
     ],
     [(values) => values.dedupe().mapAsync(call), /cannot follow step dedupe/],
-    [(values, from) => values.merge(from('other')).mapAsync(call), /each stream its own mapAsync, and merge after/],
+    [(values, from) => values.merge(from('other')).mapAsync(call), /each branch its own mapAsync, and merge after/],
     [(values) => values.to('copy').mapAsync(call), /step from has one, to to and mapAsync.*its own from\(topic\)/],
     [(values) => values.mapAsync(call).keep().mapAsync(call), /step mapAsync-2 cannot follow a branch/],
     [(values) => values.mapAsync(unchecked(5)), /mapAsync: expected a function/],

@@ -66,7 +66,7 @@ t('a group that gets an erased key during the erase keeps the values of its othe
     );
     await app.publish('numbers', at(ORDERS, 'gone', 0));
     await eventually(() => begun === ORDERS + 2);
-    const erased = app.erase('gone');
+    const erased = app.erase('gone', { topics: [] });
     await eventually(async () => (await app.stateOf('counted/arrived', 'all')) === ORDERS);
     slowCall.open();
     await erased;
@@ -107,7 +107,7 @@ t('while its files are rewritten, a merge passes other keys on, and skips the er
       await eventually(async () => (await app.stateOf('totals', 'stays')) === 3);
       return await rewrite(request);
     };
-    await app.erase('gone');
+    await app.erase('gone', { topics: [] });
     await app.catchUp('totals');
     assert.equal([await app.stateOf('totals', 'gone'), await app.stateOf('totals', 'stays')], [5, 3]);
   } finally {

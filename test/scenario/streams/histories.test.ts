@@ -41,7 +41,8 @@ async function open(folder: string, options: AppOptions, lines: string[] = []): 
 
 function visits({ early = false, gapMs = 10_000, fails = (_sum: number): boolean => false }) {
   return definePipeline('visits', (from) =>
-    from(numbers)
+    // The late values would be dead letters too.
+    from(numbers, { discarded: null })
       .window({ session: { gapMs } }, { early })
       .aggregate(SUM)
       .map(({ sum, final }) => {
@@ -111,7 +112,6 @@ const NOONS = ['2023-10-31', '2023-11-01', '2023-11-02'].flatMap((day, number) =
   ['a', 'b'].map((partitionkey) => ({ type: 'value', time: `${day}T12:00:00Z`, partitionkey, data: 2 ** number })),
 );
 const FIRST = { from: '2023-11-01', to: '2023-11-02' };
-const warningsIn = (lines: readonly string[]) => lines.filter((line) => line.includes('has no time zone'));
 
 t('timezone applies to the dates that have no zone, and only to those', async () => {
   const topology = await inKit(site);
@@ -126,7 +126,6 @@ t('timezone applies to the dates that have no zone, and only to those', async ()
     assert.equal([from, await days({ from })], [from, [4]]);
   assert.equal(await days({ ...FIRST, timezone: 'UTC' }), [4]);
   await assert.rejects(days({ timezone: 'Berlin' }), /timezone: expected an IANA time zone .* found "Berlin"/);
-  assert.equal(warningsIn(topology.lines), []);
 });
 
 t('a time that the clocks skip is the moment of their change, and one that they repeat is the first', () => {
@@ -142,28 +141,20 @@ t('a time that the clocks skip is the moment of their change, and one that they 
     assert.is(firstMomentAt(Date.parse(`${local}Z`), localTimeIn(zone)), Date.parse(`${utc}Z`), `${local} in ${zone}`);
 });
 
-t('without timezone a date is in UTC, and the log warns once for a table whose day or month that splits', async () => {
+t("without timezone a date is in the table's zone, and is refused if a function gives that", async () => {
   const topology = await inKit(site);
   await topology.publish(numbers, NOONS);
-  // The zone is not to blame in these.
-  await topology.historyOf('site/utc', 'a', { from: '2023-11-15' });
-  await topology.historyOf('site/fives', 'a', { from: '2023-11-01T12:01' });
-  await topology.historyOf('site/months', 'b', { from: '2023-11' });
-  await topology.historyOf('site/days', 'a', { from: '2023-10-31T23:00', to: '2023-11-02T23:00' });
-  assert.equal(warningsIn(topology.lines), []);
-  const twice = await Promise.all([1, 2].map(() => topology.historyOf('site/days', 'a', FIRST)));
-  assert.equal(twice, [[4], [4]]);
-  assert.equal(await topology.historyOf('site/months', 'a', { to: '2023-11' }), [1, 6]);
-  const [days = '', months = '', ...others] = warningsIn(topology.lines);
-  assert.match(days, /site\/days: from "2023-11-01" has no .* from 2023-10-31T23:00.* timezone to Europe\/Berlin$/);
-  assert.match(months, /site\/months: to "2023-11" has no .* timezone to the key's time zone$/);
-  assert.equal(others, []);
+  assert.equal(await topology.historyOf('site/days', 'a', FIRST), [2]);
+  assert.equal(await topology.historyOf('site/utc', 'a', { from: '2023-11' }), [6]);
+  assert.equal(await topology.historyOf('site/fives', 'a', FIRST), [2]);
+  await assert.rejects(topology.historyOf('site/months', 'a', { to: '2023-11' }), /to: "2023-11" has no .* timezone/);
+  assert.equal(await topology.historyOf('site/months', 'a', { to: '2023-11', timezone: BERLIN }), [1]);
+  assert.equal(await topology.historyOf('site/months', 'a', { to: '2023-10-31T23:00Z' }), [1]);
 });
 
-t('the command and HTTP take timezone, and warn without it', async () => {
-  const lines: string[] = [];
+t('the command and HTTP take timezone, and need none', async () => {
   const [clientPort = 0] = await findFreePorts(1);
-  const app = await open('tools', { handlers: [site], config: { ensemble: { clientPort } } }, lines);
+  const app = await open('tools', { handlers: [site], config: { ensemble: { clientPort } } });
   await app.publish(numbers, NOONS);
   await app.catchUp('site');
   const state = (flags: string) =>
@@ -176,9 +167,7 @@ t('the command and HTTP take timezone, and warn without it', async () => {
   const page = app.page({ base: '/', authorize: () => true });
   const response = await page(new Request('http://app/api/runtime.historyOf', { method: 'POST', headers, body }));
   assert.match(await response.text(), /"entries":\[\{"name":"[^"]+","value":2\}\]/);
-  assert.equal(warningsIn(lines), []);
-  assert.equal(valuesIn(JSON.parse((await state('--from 2023-11-01')).stdout)), [4]);
-  assert.is(warningsIn(lines).length, 1);
+  assert.equal(valuesIn(JSON.parse((await state('--from 2023-11-01')).stdout)), [2, 4]);
 });
 
 t('so do a worker and a web process on Kafka, with or without the definition', async () => {
@@ -192,19 +181,18 @@ t('so do a worker and a web process on Kafka, with or without the definition', a
     ensemble: { connect: server.connectString },
     propagator: { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 1 } },
   };
-  const lines: string[] = [];
-  const worker = await open('worker', { handlers: [site], config }, lines);
+  const worker = await open('worker', { handlers: [site], config });
   await worker.publish(numbers, NOONS);
   await worker.catchUp('site');
   const [web, bare] = [
-    await open('web', { handlers: [site], config, pipelines: false }, lines),
-    await open('bare', { config }, lines),
+    await open('web', { handlers: [site], config, pipelines: false }),
+    await open('bare', { config }),
   ];
-  for (const app of [worker, web, bare])
-    assert.equal(await app.historyOf('site/days', 'a', { ...FIRST, timezone: BERLIN }), [2]);
-  assert.equal(warningsIn(lines), []);
-  assert.equal([await web.historyOf('site/days', 'a', FIRST), warningsIn(lines).length], [[4], 1]);
-  assert.equal([await bare.historyOf('site/months', 'a', FIRST), warningsIn(lines).length], [[], 2]);
+  for (const app of [worker, web, bare]) {
+    assert.equal(await app.historyOf('site/days', 'a', FIRST), [2]);
+    assert.equal(await app.historyOf('site/days', 'a', { ...FIRST, timezone: 'UTC' }), [4]);
+    await assert.rejects(app.historyOf('site/months', 'a', FIRST), /from: "2023-11-01" has no time zone/);
+  }
 });
 
 t.run();

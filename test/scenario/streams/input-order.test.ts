@@ -150,7 +150,10 @@ t('a table that is also written to a topic keeps its place among the values', as
   const seen: unknown[] = [];
   const note = (value: unknown) => seen.push(value) > 0;
   const both = definePipeline('both', (from) =>
-    from(numbers).filter(note).lookup(from(prices).filter(note).to('copies')).to('out'),
+    from(numbers)
+      .filter(note)
+      .lookup(from(prices).filter(note, { deletes: false }).to('copies'))
+      .to('out'),
   );
   await startPaused([both], ['both']);
   await app.publish(prices, [at(0, 'tea', 4), at(20, 'tea', 5)]);

@@ -186,9 +186,11 @@ t('a cancel covers the events that it has not read, also after a restart, and no
   assert.is(await totalOf(running), BACKLOG / 2 - 0.5);
 });
 
-t('catchUp says that it is held, however many events wait', async () => {
+t('catchUp says that it is blocked, however many events wait', async () => {
   const whole = definePipeline('held', (from) => from('more').scan(Number, 0).to('out'));
-  const merging = definePipeline('held', (from) => from('more').merge(from('b')).scan(Number, 0).to('out'));
+  const merging = definePipeline('held', (from) =>
+    from('more').merge(from('b')).scan(Number, 0).scan(add, 0).to('out'),
+  );
   app = defineApp({ handlers: [whole], cwd, config: {}, log: () => {} });
   await app.publish('more', values(1));
   await app.catchUp('held');
@@ -196,7 +198,7 @@ t('catchUp says that it is held, however many events wait', async () => {
 
   app = defineApp({ handlers: [merging], cwd, config: {}, log: () => {} });
   await app.publish('more', backlog());
-  await assert.rejects(app.catchUp('held'), /pipeline held is held/);
+  await assert.rejects(app.catchUp('held'), /pipeline held is blocked/);
 });
 
 for (const name of ['totals', undefined]) {

@@ -193,7 +193,7 @@ t('on Kafka, values of one key from several processes meet at its home, also aft
   await assert.rejects(both[0].setState('digits', '0', { state: 5 }, { ifState: 0 }), /differs from ifState/);
   await both[0].publish(numbers, [at(100, 'x', -4), at(99, 'y', 14), at(99, 'z', 24)]);
   await both[0].catchUp('digits');
-  await both[1].erase('5');
+  await both[1].erase('5', { topics: [] });
   const { 4: _, 5: __, ...others } = lastOf(0);
   await expect({ ...others, 0: 1, 1: 1, 2: 1, 3: 1 });
 
@@ -214,7 +214,7 @@ t('on Kafka, values of one key from several processes meet at its home, also aft
   await next.publish(numbers, values(400));
   await next.catchUp('digits');
   assert.equal(await statesIn(next, 'digits'), Object.fromEntries(Array.from({ length: 20 }, (_, n) => [n, 480 + n])));
-  await next.erase(['1', '2', '3']);
+  await next.erase(['1', '2', '3'], { topics: [] });
   assert.is(Object.keys(await statesIn(next, 'digits')).length, 17);
 });
 

@@ -7,6 +7,7 @@ import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { unchecked } from '../../support/unchecked.ts';
+import { afterCall } from './backfill-support.ts';
 import { at, START_MS, SUM, TEN_SECONDS, timeAt, topicOf } from './support.ts';
 
 const t = suite('scenario/streams/live-tables', { timeoutMs: 120_000 });
@@ -236,19 +237,6 @@ t(
   },
 );
 
-t('a count of false raises its notice in a sliding window and in groupBy too', async () => {
-  const rules = { large: { by: 'count', of: (value: number) => value > 1 } } as const;
-  await runOnValues((stream) => stream.window(SLIDING).aggregate(rules).merge(stream.groupBy(same).aggregate(rules)));
-  await topology.publish(values, at(0, 'a', 1));
-  assert.equal(
-    topology
-      .status()
-      .notices?.map(({ code, detail }) => `${code} ${detail.split(':')[0]}`)
-      .sort(),
-    ['count-of-false step groupBy', 'count-of-false step sliding'],
-  );
-});
-
 t('groupBy adds up the latest totals of a sliding window', async () => {
   await runOnValues((stream) =>
     stream
@@ -444,7 +432,7 @@ function tables(isNew: boolean) {
     ? { ...COUNT, top: { by: 'top', of, max: 2 } as const }
     : { ...CENTS, top: { by: 'top', of, max: 1 } as const };
   return definePipeline('tables', (from) => {
-    const all = from(orders).filter((one) => one !== null);
+    const all = afterCall(from(orders)).filter((one) => one !== null, { deletes: false });
     const branches: Readonly<Record<string, Stream<object>>> = {
       early: all.window({ days: {} }, { name: 'early', early: true }).aggregate(rules),
       recent: all.window({ sliding: { sizeMs: isNew ? 200_000 : 100_000 } }, { name: 'recent' }).aggregate(rules),
@@ -506,14 +494,14 @@ t(
       lines.join('\n'),
       /step shops: its options have changed \(aggregates.* only the values that come from now on/,
     );
-    const { notices = [] } = await after.status();
-    assert.match(notices.map(({ detail }) => detail).join(), /a partial result for 4 keys/);
+    // The three values of bob are from the old options too.
+    assert.equal(await after.countStates('tables', { by: 'partial' }), { true: 7 });
     await after.reprocess('tables', { from: 'start' });
     assert.equal(await keptOf(after, 'ada'), ['21 7,1', '21 7,1', '2 0,7', '21 7,1']);
 
     const held = ['early: open window', 'recent: window', 'shops: row', 'visits: open window'];
     assert.equal([await heldFor(after, 'ada'), await heldFor(after, 'a')], [held, ['shops: group']]);
-    await after.erase('ada');
+    await after.erase('ada', { topics: [] });
     assert.equal([await heldFor(after, 'ada'), await heldFor(after, 'bob')], [[], held]);
     await eventually(async () => (await after.stateOf('tables', 'shops a')) === '1 0');
     await after.publish(orders, order(31, 'ada', 'a', 9));
@@ -549,7 +537,7 @@ t(
       await after.advanceTime('tables', timeAt(2));
       return await Promise.all(['ada', 'bob', 'eve'].map((key) => after.stateOf(priced, key)));
     };
-    for (const key of ['ada', 'cups']) await after.erase(key);
+    for (const key of ['ada', 'cups']) await after.erase(key, { topics: [] });
     assert.equal(await prices(), [undefined, 4, 'no price']);
     await after.reprocess('tables', { from: 'start' });
     assert.equal(await prices(), [undefined, 4, 'no price']);

@@ -51,7 +51,10 @@ async function stateAfter(app: App, name: string, key: string, ...values: readon
 
 const define = (chain: (values: Stream<number>) => Stream<unknown>, name = 'totals') =>
   definePipeline(name, (from) => chain(from(numbers)).keep());
-const merged = (values: Stream<number>) => values.keyBy((_, { key }) => key).scan(add, 0);
+const merged = (values: Stream<number>) => values.keyBy((_, { key }) => key || 'none').scan(add, 0);
+/** It keeps only the totals that have a key. */
+const separate = (values: Stream<number>) =>
+  values.scan(add, 0).flatMap((total, { key }) => (key === '' ? [] : [total]));
 
 t.before.each(newFolder);
 t.after.each(async () => {
@@ -80,7 +83,7 @@ t('it pauses, keeps its state through a rename, and is computed again by a repro
 t('a Date lasts through a restart while its value waits', async () => {
   const dated = definePipeline('totals', (from) => {
     const days = from(numbers, { outOfOrderMs: 5000 }).map((day) => ({ day: new Date(day * 86_400_000) }));
-    const on = (date: number) => days.filter(({ day }) => day.getUTCDate() === date);
+    const on = (date: number) => days.filter(({ day }) => day.getUTCDate() === date, { deletes: false });
     const [first, second] = [on(2), on(3)];
     const pairs: readonly Stream<Record<'left' | 'right', { day: Date } | null>>[] = [
       first.join(second, { withinMs: 5000 }),
@@ -114,57 +117,50 @@ t('a deploy that makes state unclear holds the pipeline, until the steps have na
         .scan(add, 0),
     ),
   );
-  await assert.rejects(stateAfter(app, 'totals', 'a', 3), /held: its scan steps .* \{ name: 'scan' \}.* reprocess/);
+  await assert.rejects(stateAfter(app, 'totals', 'a', 3), /blocked: its scan steps .* \{ name: 'scan' \}.* reprocess/);
   assert.match(JSON.stringify(await app.statusOf('totals')), 'unclear whose state is whose');
   assert.equal(await app.deadLetters(), []);
   app = await deploy(
     define((values) => values.scan((most, value) => Math.max(most, value), 0).scan(add, 0, { name: 'scan' })),
   );
   assert.is(await stateAfter(app, 'totals', 'a'), 6);
+});
 
-  app = await deploy(define((values) => values.keyBy(() => 'all').scan(add, 0, { name: 'scan' })));
-  await eventually(async () => JSON.stringify(await app.statusOf('totals')).includes('from separate partitions'));
-  await assert.rejects(stateAfter(app, 'totals', 'a', 0), /held: its state is from separate partitions/);
+/** Values without a key have a total in each partition, so the tables cannot become one. */
+async function heldByMerge(): Promise<App> {
+  const app = await deploy(define(separate));
+  await app.publish(numbers, at(1, 'a', 1));
+  for (const data of [1, 2, 3, 4]) await app.publish(numbers, { type: 'value', data });
+  await app.catchUp('totals');
+  await assert.rejects(
+    deploy(define(merged)),
+    /would begin to read all partitions in one process, but .* values without a key/,
+  );
+  return await deploy(define(merged), { strict: false });
+}
+
+t('a merge that cannot join the tables is refused, and without strict it is blocked until a reprocess', async () => {
+  const app = await heldByMerge();
+  await assert.rejects(
+    stateAfter(app, 'totals', 'a', 2),
+    /blocked: its state is from reading each partition separately/,
+  );
   await app.reprocess('totals', { from: 'start' });
-  assert.equal([await stateAfter(app, 'totals', 'all'), await app.stateOf('totals', 'a')], [6, undefined]);
+  assert.is(await stateAfter(app, 'totals', 'a'), 3);
 });
 
-t('a deploy that would merge state can be taken back, with the events that came meanwhile', async () => {
-  const separate = define((values) => values.scan(add, 0));
-  assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 1, 2), 3);
-  const advice = /held: .* keyBy before a step with state .* Take the deploy back, .* into a second definition/;
-  await assert.rejects(stateAfter(await deploy(define(merged)), 'totals', 'a', 3), advice);
-  assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 4), 10);
-});
-
-t('a held deploy is one finding, also in a pause, and none is left once it is taken back', async () => {
-  const separate = define((values) => values.scan(add, 0));
-  assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 1), 1);
-  let app = await deploy(define(merged));
-  await assert.rejects(stateAfter(app, 'totals', 'a', 2), /held/);
+t('a blocked deploy is one finding, also in a pause, and none is left once it is taken back', async () => {
+  let app = await heldByMerge();
+  await assert.rejects(stateAfter(app, 'totals', 'a', 2), /blocked/);
   const findings = async () => (await app.status()).findings?.map(({ code, advice }) => `${code}: ${advice}`) ?? [];
   const only = /^loading: This does not end by itself\. [^:]* take the deploy back, .* reprocess totals`\.$/;
   assert.match((await findings()).join('\n'), only);
   await app.pause('totals');
   assert.match((await findings()).join('\n'), only);
   await app.resume('totals');
-  app = await deploy(separate);
+  app = await deploy(define(separate));
   assert.is(await stateAfter(app, 'totals', 'a', 3), 6);
   assert.equal(await findings(), []);
-});
-
-t('a deploy that would separate merged state is refused, and each way out works', async () => {
-  const separate = define((values) => values.scan(add, 0));
-  assert.is(await stateAfter(await deploy(define(merged)), 'totals', 'a', 1, 2), 3);
-  await assert.rejects(
-    deploy(separate),
-    /no longer merges.* Take the deploy back, or .* "strict": false, .* reprocess totals/,
-  );
-  assert.is(await stateAfter(await deploy(define(merged)), 'totals', 'a', 3), 6);
-  const app = await deploy(separate, { strict: false });
-  await app.reprocess('totals');
-  assert.is(await stateAfter(app, 'totals', 'a', 4), 10);
-  assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 5), 15);
 });
 
 for (const keeps of [false, true]) {
@@ -191,7 +187,11 @@ for (const keeps of [false, true]) {
     await app.reprocess('copy');
     await app.catchUp('copy');
     assert.equal(seen.sort(), [1, 2, 3, 4, 5]);
-    await assert.rejects(deploy(copy('numbers')), /no longer merges/);
+    seen.length = 0;
+    app = await deploy(copy('numbers'));
+    await app.publish(numbers, at(6, 'a', 6));
+    await app.catchUp('copy');
+    assert.equal(seen, [6]);
   });
 }
 

@@ -227,7 +227,7 @@ export function randomCase(seed: number, name: string) {
   const chains = inputs.map((topic) => sourceOf(random, topic, () => from));
   const sources = [...chains];
   const kinds: string[] = [];
-  for (const count = random.between(3, 8); kinds.length < count; ) {
+  for (const count = random.between(3, 8); kinds.length < count;) {
     const [kind, step] = random.pick(Object.entries(STEPS));
     const next = step(random, random.pick(chains.slice(-2)), random.pick(chains));
     if (next === null || next.rows.length > ROWS_MAX || next.rows.length < 5) continue;

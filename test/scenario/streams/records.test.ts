@@ -8,7 +8,7 @@ import { type App, type AppConfiguration, defineApp } from '../../../runtime/app
 import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
-import { add, at, numbers, SUM, TEN_SECONDS, topicOf } from './support.ts';
+import { add, at, numbers, TEN_SECONDS, topicOf } from './support.ts';
 
 const t = suite('scenario/streams/records', { timeoutMs: 120_000 });
 const directory = makeTemporaryDirectory('records');
@@ -147,11 +147,11 @@ t('a topic in Avro gets encoded values and tombstones, and its own records are w
   assert.is(decoded[2]?.data, undefined);
 });
 
-t('the log names two definitions whose ids meet in a topic with dedupeMs, and the option id keeps both', async () => {
+t('a start refuses two definitions whose ids meet in a topic with dedupeMs, and the option id keeps both', async () => {
   const config = { topics: { alerts: { dedupeMs: 60_000 } } };
   const cold = definePipeline('cold', (from) => from(numbers).to('alerts'));
-  await deploy([cold, definePipeline('damp', (from) => from(numbers).to('alerts'))], config);
-  assert.match(lines.join('\n'), /cold and damp .* topic alerts.*dedupeMs.* option id/);
+  const damp = definePipeline('damp', (from) => from(numbers).to('alerts'));
+  await assert.rejects(deploy([cold, damp], config), /cold and damp .* topic alerts.*dedupeMs.* option id/);
   const id = (_: number, { event }: { event: CloudEvent }) => `damp/${event.id}`;
   await deploy([cold, definePipeline('damp', (from) => from(numbers).to('alerts', { id }))], config);
   await app.publish(numbers, at(0, 'a', 1));
@@ -168,7 +168,7 @@ t(
     await deploy([definePipeline('sums', (from) => [copy(from), sum(from)])]);
     await app.publish(numbers, at(0, 'a', 5));
     await total(5);
-    assert.match((await app.reprocess('sums')).warnings.join('\n'), /topic copies.* twice.* second definition/);
+    assert.match((await app.reprocess('sums')).warnings.join('\n'), /topic copies.* twice.* second stream/);
     await total(10);
     await eventually(async () => (await notices()).join() === 'reads-own-output,own-output-twice');
     await deploy([definePipeline('copy', copy), definePipeline('sums', sum)], { strict: false });
@@ -177,31 +177,6 @@ t(
     assert.equal([await app.stateOf('sums', 'a'), await notices()], [5, []]);
   },
 );
-
-t('a kept partial result is a notice through a restart, until a later window or a reprocess replaces it', async () => {
-  const COUNT = { n: { by: 'count' } } as const;
-  const keeping = (rules: typeof COUNT) =>
-    definePipeline('counts', (from) => from(numbers).window(TEN_SECONDS, { early: true }).aggregate(rules).keep());
-  const noticeAfter = async (...events: readonly ReturnType<typeof at<number>>[]) => {
-    await app.publish(numbers, events);
-    await app.catchUp('counts');
-    return ((await app.status()).notices ?? []).map(({ code, detail }) => `${code} ${detail}`).join();
-  };
-  await deploy([keeping(COUNT)]);
-  assert.is(await noticeAfter(at(0, 'a', 1), at(0, 'b', 1)), '');
-  const withSum = keeping({ ...COUNT, ...SUM });
-  await deploy([withSum], { strict: false });
-  assert.match(
-    await noticeAfter(at(1, 'a', 2), at(1, 'b', 2)),
-    /^kept-partial .* 2 keys: .*:00:00.* to .*:00:10\S*, sum may/,
-  );
-  await deploy([withSum]);
-  assert.match(await noticeAfter(at(10, 'a', 3)), /^kept-partial .* 1 key: .*, sum may/);
-  for await (const entry of app.states('counts')) assert.not.ok('labels' in entry);
-  await app.reprocess('counts');
-  assert.is(await noticeAfter(at(11, 'a', 3)), '');
-  assert.equal(await app.stateOf('counts', 'b'), { ...(await app.stateOf(withSum, 'b')), n: 2, sum: 3 });
-});
 
 const VISITOR = 'visitor-4711';
 const hits = topicOf<{ site: string; visitor: string }>('hits');
@@ -246,9 +221,9 @@ t(
       hits,
       [VISITOR, 'ada', 'bob'].map((visitor, second) => at(second, visitor, { site: 'shop', visitor })),
     );
-    const advised = (await erase()).map(
-      (detail) => /events reprocess (\S+) --from start.* erase again/.exec(detail)?.[1],
-    );
+    const details = await erase();
+    assert.equal(details.join().match(/backfill [\w-]+/g), ['backfill by-site']);
+    const advised = details.map((detail) => /events reprocess (\S+) --from start.* erase again/.exec(detail)?.[1]);
     assert.equal(advised.toSorted(), ['by-site', 'listed']);
     assert.ok(filesWith(VISITOR).length > 0);
     await app.erase('shop', { pipelines: [], topics: ['daily', 'lists'] });

@@ -232,7 +232,7 @@ t("a tombstone deletes a typed table's row, but bytes and a null that the schema
 
 t('it still fails if a function would get its null', async () => {
   const tables: readonly ((from: From) => Stream<unknown>)[] = [
-    (from) => from(numbers).filter(() => true),
+    (from) => from(numbers).filter(() => true, { deletes: true }),
     (from) => from(numbers, { time: () => 0 }),
     (from) => from(numbers).dedupe({ by: String }),
     (from) => from(numbers).to('copies', { id: String }),

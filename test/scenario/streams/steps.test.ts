@@ -149,6 +149,28 @@ t('combineLatest emits each change, ignores an older value, and deletes a side w
   ]);
 });
 
+t('for a day, no older value brings back a key that combineLatest has lost on both sides', async () => {
+  const both = definePipeline('both', (from) =>
+    from(numbers)
+      .combineLatest(from(prices))
+      .map(({ left, right }) => [left, right])
+      .to('out'),
+  );
+  const clock = new VirtualClock(START_MS + 60_000);
+  topology = await testTopology({ handlers: [both], clock });
+  await topology.publish(prices, [at(5, 'a', null), at(3, 'a', 30), at(5, 'b', null), at(5, 'c', null)]);
+  await topology.publish(numbers, at(6, 'a', 1));
+  assert.equal(valuesIn('out').slice(2), [
+    [null, null],
+    [1, null],
+  ]);
+  await topology.publish(prices, at(6, 'c', 60));
+  clock.set(clock.now() + 86_400_000);
+  await topology.advance(2000);
+  await topology.publish(prices, [at(3, 'a', 30), at(3, 'b', 31), at(3, 'c', 32)]);
+  assert.equal(valuesIn('out').slice(5), [[null, 31]]);
+});
+
 t('keep has the value with the latest time, until its ttlMs is over in event time', async () => {
   const latest = definePipeline('latest', (from) => from(numbers).keep({ ttlMs: 10_000 }));
   await run(latest);

@@ -9,6 +9,7 @@ import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { unchecked } from '../../support/unchecked.ts';
+import { afterCall } from './backfill-support.ts';
 import { at, START_MS, TEN_SECONDS, timeAt, topicOf } from './support.ts';
 
 const t = suite('scenario/streams/table-rules', { timeoutMs: 120_000 });
@@ -159,7 +160,7 @@ const GAINS = {
 /** A table for each step. A value has the aggregates, and `partial` if the result has that attribute. */
 function book(rulesOf: (change: keyof typeof GAINS) => object): PipelineDefinition {
   return definePipeline('book', (from) => {
-    const all = from(orders);
+    const all = afterCall(from(orders));
     for (const change of ['where', 'weight', 'take'] as const) {
       const rules = unchecked<typeof PLAIN>(rulesOf(change));
       const steps: Record<string, Stream<{ n: number; top: { total: number }[]; max: unknown }>> = {
@@ -216,14 +217,14 @@ t('so does a rule that loses them, and it is whole again once it has only values
 t('the result of an erase is partial too, if it is the first after the change', async () => {
   await booked(await deploy('erased', plain), [order(1, 'x', 'ada', 50), order(2, 'y', 'ada', 60)]);
   const app = await deploy('erased', gained);
-  await app.erase('x');
+  await app.erase('x', { topics: [] });
   await eventually(async () => (await app.stateOf('book/rows-where', 'all')) === '1 1 60 partial');
 });
 
 t('a growth keeps the results of a changed rule partial', async () => {
   const counts = (rules: object) =>
     definePipeline('p', (from) =>
-      from(orders)
+      afterCall(from(orders))
         .window(HOUR)
         .aggregate(unchecked<typeof PLAIN>(rules))
         .map(({ n }, { event }) => `${n} ${event.partial}`)
@@ -277,7 +278,6 @@ t('a removed aggregate makes no other one partial, in groupBy and in any kind of
   await app.advanceTime('p', START_MS + DAY_MS);
   for (const name of ['groupBy', 'sliding', ...Object.keys(KINDS)])
     assert.equal([name, await app.stateOf(`p/of-${name}`, 'k')], [name, '2 undefined']);
-  assert.equal((await app.status()).notices?.filter(({ code }) => code === 'kept-partial') ?? [], []);
 });
 
 /** Each check gets its customer's total. The topic `totals` shows their times. */

@@ -50,17 +50,17 @@ function sorting(seconds: number) {
 
 const upTo = (count: number): readonly number[] => Array.from({ length: count }, (_, index) => index);
 
-/** Ends a batch. @returns the names of the entries that it has changed, without the clocks */
+/** Ends a batch. @returns the names of the entries that it has changed, without the clocks and the record of what it has read */
 function commit(table: StateTable): readonly string[] {
   const names = table.changes().map(({ key }) => key);
   table.commit();
-  return names.filter((name) => !name.endsWith('!clock'));
+  return names.filter((name) => !name.endsWith('!clock') && name !== '!read');
 }
 
 t('a value of lookup that is due at once changes no entry but the clocks', async () => {
   const priced = definePipeline('priced', (from) => {
     const all = from(numbers);
-    const [sales, prices] = [all.filter((value) => value >= 0), all.filter((value) => value < 0)];
+    const [sales, prices] = [all.filter((value) => value >= 0), all.filter((value) => value < 0, { deletes: false })];
     return sales.lookup(prices).to('out');
   });
   const bench = await operatorBench(priced, undefined, new StateTable({ hasParts: true }));
@@ -88,7 +88,7 @@ t('values leave in the order of time and arrival, whatever the batches are, and 
     const bench = await operatorBench(sorting(60), undefined, table);
     const events = upTo(600).map((n) => at(Math.floor(n / 4) + random.below(60), `k${random.below(5)}`, n));
     const left: unknown[] = [];
-    for (let next = 0, committed = { next, left: 0 }; next < events.length; ) {
+    for (let next = 0, committed = { next, left: 0 }; next < events.length;) {
       const savepoint = table.savepoint();
       const outputs = bench.feed(events[next] as (typeof events)[number]);
       if (random.chance(0.1)) table.undoTo(savepoint);

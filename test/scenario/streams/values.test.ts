@@ -165,7 +165,7 @@ t('count takes NA, none and nan for words, and leaves out blanks and the other m
   await run(counts);
   const all = ['NA', 'None', 'nan', false, 0, '', ' ', '-', '?', 'n/a', 'null', null];
   await topology.publish(words, [...all.map((word) => at(1, `<${word}>`, word)), at(10, 'end', null)]);
-  assert.equal(valuesIn('out').toSorted(), ['<0>', '<NA>', '<None>', '<false>', '<nan>']);
+  assert.equal(valuesIn('out').toSorted(), ['<0>', '<NA>', '<None>', '<nan>']);
 });
 
 t('a rule with where takes only the values that it accepts, and calls no other function for the rest', async () => {

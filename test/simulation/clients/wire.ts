@@ -56,7 +56,7 @@ export class ClientWire implements ServedClient {
   }
 
   send(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const size = this.#prng.chance(0.1) ? this.#prng.between(1, bytes.length - at) : bytes.length - at;
       const chunk = bytes.subarray(at, at + size);
       at += size;

@@ -130,7 +130,7 @@ export class SimLink implements Link {
       this.#held.push(batch);
       return;
     }
-    for (let at = 0; at < batch.length; ) {
+    for (let at = 0; at < batch.length;) {
       const start = at + LENGTH_SIZE;
       at = start + batch.readUInt32BE(at);
       this.#frames?.(batch, start, at);

@@ -1,6 +1,6 @@
 /**
  * The program under test. It publishes numbered orders all the time. One pipeline counts them in its state and emits an invoice for each,
- * and another counts the invoices into a znode. Its user has only the rights that docs/reference/apache-kafka.md lists.
+ * and another counts the invoices into a znode. Its user has only the rights that docs/apache-kafka.md lists.
  */
 
 import assert from 'node:assert/strict';

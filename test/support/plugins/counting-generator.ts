@@ -17,7 +17,7 @@ export default defineGenerator({
     pauseMs: number({ min: 0, whole: true, otherwise: 0 }),
   }),
   async *generate({ count, keys, batch, pauseMs }, { checkpoint }) {
-    for (let next = typeof checkpoint === 'number' ? checkpoint : 0; next < count; ) {
+    for (let next = typeof checkpoint === 'number' ? checkpoint : 0; next < count;) {
       const end = Math.min(count, next + batch);
       const events = [];
       for (; next < end; next += 1) events.push({ type: 'number', partitionkey: `k${next % keys}`, data: next });

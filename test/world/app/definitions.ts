@@ -64,7 +64,7 @@ function build(from: From, definition: Definition, graph: Graph, version: number
 function read(from: From, { topic, key, time }: MergeInput, outOfOrderMs: number): Values {
   // The casts are safe: only the story's sender writes these topics.
   const timeOf = (value: unknown): string => String((value as Value).at);
-  const values = from(topic, { outOfOrderMs, ...(time && { time: timeOf }) }) as Values;
+  const values = from(topic, { outOfOrderMs, time: time ? timeOf : 'event' }) as Values;
   return key === undefined ? values : keyedBy(values, key);
 }
 
@@ -77,7 +77,7 @@ function inputOf(all: () => Values): Input {
     all,
     sides() {
       const values = all();
-      const only = (type: string): Values => values.filter((_, { event }) => event.type === type);
+      const only = (type: string): Values => values.filter((_, { event }) => event.type === type, { deletes: false });
       return [only('order'), only('payment')];
     },
   };
@@ -86,7 +86,7 @@ function inputOf(all: () => Values): Input {
 function addStage({ all, sides }: Input, stage: DefinedStage, pipeline: string, name: string): Values {
   switch (stage.type) {
     case 'filter':
-      return all().filter(({ n = 0 }) => n > stage.above);
+      return all().filter(({ n = 0 }) => n > stage.above, { deletes: false });
     case 'key':
       return keyedBy(all(), stage.part);
     case 'dedupe':

@@ -1,11 +1,12 @@
 /** The app's streams: the pipelines and topics of a graph, and the two plugins that a user would write for them. */
 
-import { isDefinition, type RcPipeline, type Relay, type Stage, TALLY_COUNT } from '../auditor/graph.ts';
+import { type Graph, isDefinition, type RcPipeline, type Relay, type Stage, TALLY_COUNT } from '../auditor/graph.ts';
 import { type Host, isOnLog, type Streams } from '../contracts.ts';
 
 const ORDERS = { part: 'type', is: 'order' };
 const PAYMENTS = { part: 'type', is: 'payment' };
 const AGGREGATES = { count: { by: 'count' }, n: { by: 'sum', of: 'data.n' }, top: { by: 'max', of: 'data.n' } };
+const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * 86_400_000;
 
 /** The casts of events and state below are safe: only this app writes them. */
@@ -75,12 +76,28 @@ function operatorsOf(host: Host, pipeline: string, stage: Stage, timing: object)
   }
 }
 
-function stepsOf(host: Host, pipeline: RcPipeline, timing: object): object {
+/** A start refuses that, unless a `map` says that the results are meant to have the times of their ends. */
+function mayFeedLongerWindow({ stages, to }: RcPipeline, graph: Graph): boolean {
+  const pipelines = graph.pipelines.flatMap((one) => (isDefinition(one) ? [] : one));
+  const isRead = pipelines.some(({ name, merges }) => name === to || merges.some(({ topic }) => topic === to));
+  const ownMs = lengthOf(stages.at(-1)) ?? Infinity;
+  return isRead && pipelines.some((one) => one.stages.some((stage) => (lengthOf(stage) ?? 0) > ownMs));
+}
+
+/** Null unless it is a fixed window. */
+function lengthOf(stage: Stage | undefined): number | null {
+  if (stage?.type !== 'window' || 'session' in stage.kind) return null;
+  const { kind } = stage;
+  return 'days' in kind ? DAY_MS : ('tumbling' in kind ? kind.tumbling : kind.hopping).sizeMs;
+}
+
+function stepsOf(host: Host, pipeline: RcPipeline, timing: object, graph: Graph): object {
   const { name, merges, stages, relay, to } = pipeline;
+  const last = mayFeedLongerWindow(pipeline, graph) ? [{ use: 'map', options: { time: 'data.end' } }] : [];
   return {
     ...(merges.length > 0 && { generator: { use: 'merge', options: { inputs: merges } } }),
     ...(relay === undefined
-      ? { operators: stages.flatMap((stage) => operatorsOf(host, name, stage, timing)), to }
+      ? { operators: [...stages.flatMap((stage) => operatorsOf(host, name, stage, timing)), ...last], to }
       : { handler: { use: defineRelay(host, pipeline, relay), threads: 0, concurrency: relay.concurrency } }),
   };
 }
@@ -98,7 +115,7 @@ export function streamsOf(host: Host, { graph, holds = true }: Streams) {
     pipelines: Object.fromEntries(
       graph.pipelines.map((one) => [
         one.name,
-        isDefinition(one) ? {} : { topic: one.name, ...stepsOf(host, one, timing) },
+        isDefinition(one) ? {} : { topic: one.name, ...stepsOf(host, one, timing, graph) },
       ]),
     ),
   };

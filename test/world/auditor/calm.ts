@@ -30,13 +30,13 @@ interface Rejection {
 const hasErased = (history: History): boolean => possible(history, 'erase').length > 0;
 
 const REJECTIONS: readonly Rejection[] = [
-  // docs/reference/requests.md
+  // docs/requests.md
   { of: ['post'], says: /did not reply within/ },
   { of: ['post'], says: /became a dead letter: .*the service/ },
   { of: ['post'], says: /was cancelled: its key was erased/, when: hasErased },
   { of: ['post'], says: /was cancelled/, when: (history, call) => possible(history, 'drop', call).length > 0 },
 
-  // docs/web-and-worker.md: a web process alone only stores events.
+  // docs/apps.md#web-and-worker-processes: a web process alone only stores events.
   {
     of: [
       'post',
@@ -82,7 +82,7 @@ const REJECTIONS: readonly Rejection[] = [
     when: (history, call) => possible(history, 'pause', call).length > 0,
   },
 
-  // docs/reference/apache-kafka.md: only Kafka's own tools can seek there.
+  // docs/apache-kafka.md: only Kafka's own tools can seek there.
   { of: ['seek'], says: /has moved to kafka:/, when: (history, call) => history.onKafkaSince < call.began },
 
   // These operations exclude each other.

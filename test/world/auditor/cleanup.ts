@@ -44,7 +44,7 @@ function doneBefore(history: History, removal: Acknowledged<'remove'>): Call<'ad
   );
 }
 
-/** Whether the run's time or offset may fall within the call, so that it is spared (docs/reference/runs.md). */
+/** Whether the run's time or offset may fall within the call, so that it is spared (docs/jobs.md#the-handle). */
 function mayLookLater(history: History, add: Call<'add'>, removal: Span): boolean {
   const life = between(add, removal);
   return jumpedIn(history, life) > 0 || history.moves.some((move) => overlap(move, life));

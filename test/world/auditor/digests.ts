@@ -1,4 +1,4 @@
-/** What the manual promises of `send` with `start` (docs/reference/workflows.md). */
+/** What the manual promises of `send` with `start` (docs/workflows.md). */
 
 import { acknowledged, isBefore, possible, READ_SUFFIX, type Rules, type Survey, timeOf } from './history.ts';
 

@@ -34,7 +34,7 @@ const RECOVERY_MS: Readonly<Record<OutageKind, number>> = {
 
 /** Without an outage, an outcome is stored within this time. */
 const STORE_MS = { log: 500, kafka: 2000 };
-/** A process keeps its work until it cannot commit for so long (docs/reference/apache-kafka.md). */
+/** A process keeps its work until it cannot commit for so long (docs/apache-kafka.md). */
 const TAKEOVER_MS = 10_000;
 
 /** No call gives up sooner. */
@@ -89,14 +89,14 @@ export function mayBeTakenOver(history: History, work: Placed): boolean {
     .some((overdue) => overdue.began < overdue.ended && overlap(overdue, work));
 }
 
-/** An outcome that cannot be stored waits in memory, so a stop loses it (docs/reference/memory.md). */
+/** An outcome that cannot be stored waits in memory, so a stop loses it (docs/limits.md#when-the-disk-fills-up). */
 function stopsInOutage(history: History, work: Placed): boolean {
   const stop = stopsOf(history)[work.process - 1];
   if (stop === undefined || !overlap(stop, work)) return false;
   return stallsOf(history, work.process).some((stall) => overlap(stall, work) && overlap(stall, stop));
 }
 
-/** A job begins before its start is stored. If that then does not fit on the disk, the log has to say so (docs/reference/tasks.md). */
+/** A job begins before its start is stored. If that then does not fit on the disk, the log has to say so (docs/api/threadkeeper.plugin.md#tasksetting). */
 function hasNoRoomForStart(history: History, attempt: Attempt): boolean {
   const hold = { ...attempt, ended: Math.min(attempt.ended, attempt.began + HOLD_MS) + STORE_MS.log };
   if (attempt.part !== 'run' || !isStruck(history, 'full-disk', hold)) return false;

@@ -138,8 +138,7 @@ export interface Run {
 
 /** What `result` has resolved or rejected with. */
 export type Ending =
-  | { readonly type: 'done'; readonly result: Result }
-  | { readonly type: 'failed' | 'cancelled' | 'timeout' | 'no-run' };
+  { readonly type: 'done'; readonly result: Result } | { readonly type: 'failed' | 'cancelled' | 'timeout' | 'no-run' };
 
 export type NotErased = { readonly kind: string; readonly detail: string };
 
@@ -278,12 +277,7 @@ export interface RunViews {
 
 /** The faults in which a living process may not reach its disk, its replica or its servers. */
 export type OutageKind =
-  | 'full-disk'
-  | 'replica-crash'
-  | 'freeze'
-  | 'broker-outage'
-  | 'ensemble-outage'
-  | 'lossy-network';
+  'full-disk' | 'replica-crash' | 'freeze' | 'broker-outage' | 'ensemble-outage' | 'lossy-network';
 
 /** A fault that has struck. A `restore` lasts from the beginning of its backup. */
 export interface Trouble extends Span {

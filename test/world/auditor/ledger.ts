@@ -1,5 +1,5 @@
 /**
- * What the manual promises of events and state (docs/pipelines.md, handlers.md, events.md). The ledger appends each event to its
+ * What the manual promises of events and state (docs/events.md, handlers.md). The ledger appends each event to its
  * key's state, and emits it to the mirror, which does the same.
  */
 

@@ -26,7 +26,7 @@ import {
 import { postsOf, readsOf, replaysOf } from './ledger.ts';
 import { hasEnded, seenRunsOf, startOf } from './runs.ts';
 
-/** Less than a third of the smallest reserve (docs/reference/memory.md). */
+/** Less than a third of the smallest reserve (docs/limits.md#when-the-disk-fills-up). */
 const LAST_BYTES = 5 * 2 ** 20;
 /** A process notices within this time that another program has filled its disk. */
 const DISK_LOOK_MS = 1100;
@@ -83,12 +83,12 @@ function tenantOf({ key }: Attempt): string {
   return key.slice(0, key.indexOf('/') + 1);
 }
 
-/** As in Kafka, a consumer that lags while a topic grows there can get a key's events out of order (docs/reference/apache-kafka.md). */
+/** As in Kafka, a consumer that lags while a topic grows there can get a key's events out of order (docs/apache-kafka.md). */
 function mayHaveChangedPartition({ growths, onKafkaSince }: History, post: Span, later: Span): boolean {
   return growths.some((at) => at > onKafkaSince && at < later.began && post.began < at + GROWTH_MS);
 }
 
-/** Its caller may repeat a request, and so does its process if the owner of the data directory changes (docs/reference/requests.md). */
+/** Its caller may repeat a request, and so does its process if the owner of the data directory changes (docs/requests.md). */
 function mayBeStoredTwice(history: History, id: string): boolean {
   const tries = possible(history, 'post').filter(({ given }) => given.id === id && given.isRequest);
   const stops = history.isAlone ? [] : stopsOf(history);

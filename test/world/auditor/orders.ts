@@ -1,4 +1,4 @@
-/** What the manual promises of a workflow's steps, undos, children, waits, calls and emits (docs/reference/workflows.md). */
+/** What the manual promises of a workflow's steps, undos, children, waits, calls and emits (docs/workflows.md). */
 
 import {
   type Attempt,

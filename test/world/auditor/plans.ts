@@ -1,4 +1,4 @@
-/** What the manual promises of rounds, and of children with keys (docs/reference/workflows.md). An attempt's `item` is its round. */
+/** What the manual promises of rounds, and of children with keys (docs/workflows.md). An attempt's `item` is its round. */
 
 import {
   type Attempt,

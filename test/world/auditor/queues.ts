@@ -1,4 +1,4 @@
-/** What the manual promises of a queue's live `concurrency`, and of a cancel or a retry of a selection (docs/reference/jobs.md, runs.md). */
+/** What the manual promises of a queue's live `concurrency`, and of a cancel or a retry of a selection (docs/jobs.md, schedules.md). */
 
 import { isUndisturbed } from './calm.ts';
 import { excuseForRepeat, outagesOf, untilStored } from './excuses.ts';

@@ -1,4 +1,4 @@
-/** When the manual lets a job, a step or a task run again (docs/jobs.md, reference/apache-kafka.md). Their effects are outside, so a repeat shows in no state. */
+/** When the manual lets a job, a step or a task run again (docs/jobs.md, apache-kafka.md). Their effects are outside, so a repeat shows in no state. */
 
 import { excuseForRepeat, untilStored } from './excuses.ts';
 import {
@@ -43,7 +43,7 @@ function isStartedAgain(history: History, { part, id }: Attempt): boolean {
 
 export function excuseForRunningAgain(history: History, last: Attempt): string | undefined {
   if (isStartedAgain(history, last)) return 'a repeat after a seek';
-  // A seek takes the pipeline's partitions away for a moment (docs/reference/tasks.md).
+  // A seek takes the pipeline's partitions away for a moment (core/SPEC.md#interrupted-tasks).
   const meetsSeek = possible(history, 'seek', last).some((seek) => overlap(seek, untilStored(history, last)));
   return meetsSeek ? 'a repeat of what a seek has interrupted' : excuseForRepeat(history, last);
 }

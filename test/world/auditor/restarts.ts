@@ -1,4 +1,4 @@
-/** What the manual promises of work that meets a restart or a handover (docs/reference/state.md, pipelines.md, apache-kafka.md). */
+/** What the manual promises of work that meets a restart or a handover (docs/state.md, events.md, apache-kafka.md). */
 
 import { mayBeTakenOver, outagesOf, untilStored } from './excuses.ts';
 import {

@@ -1,4 +1,4 @@
-/** What the manual promises of the handle, for jobs and workflows alike (docs/reference/runs.md). A child has the id of its parent's work. */
+/** What the manual promises of the handle, for jobs and workflows alike (docs/jobs.md#the-handle). A child has the id of its parent's work. */
 
 import {
   acknowledged,

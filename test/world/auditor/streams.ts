@@ -141,7 +141,7 @@ export const STREAM_RULES: Rules = {
     for (const { graph, topics, dueBeforeMs, letters } of surveysOf(history)) {
       const others = new Set(letters.filter(({ cause }) => !cause.includes(` refuses ${ERASED}`)));
       for (const [pipeline, values] of Object.entries(computePlainly(graph, topics).failed)) {
-        // A reprocess keeps the old letters.
+        // A reprocess keeps an old letter if it cannot tell that it reads the event again.
         const countMax = 1 + possible(history, 'reprocess').filter((call) => call.pipeline === pipeline).length;
         for (const value of kept(values)) {
           const complaint = complaintOf(pipeline, value);

@@ -1,5 +1,5 @@
 /**
- * What the manual promises of timers, tasks and streams (docs/reference/state.md, tasks.md). A key's state lists its events, timers
+ * What the manual promises of timers, tasks and streams (docs/state.md, requests.md). A key's state lists its events, timers
  * and outcomes in the order of their commits, so the auditor replays that list.
  */
 

@@ -205,7 +205,7 @@ class Calls {
   writeFile(path: Path | number, data: string | Uint8Array, { flag = 'w', mode, flush }: WriteOptions = {}): void {
     const bytes = Buffer.from(data);
     const write = (fd: number): void => {
-      for (let done = 0; done < bytes.length; ) done += this.write(fd, bytes, done);
+      for (let done = 0; done < bytes.length;) done += this.write(fd, bytes, done);
       if (flush) this.fsync(fd);
     };
     if (typeof path === 'number') write(path);

@@ -36,13 +36,13 @@ const REFUSALS: readonly Refusal[] = [
   // Only the owner takes commands.
   { of: ANY, codes: NOT_SERVING, when: ({ isGuest }) => isGuest },
 
-  // docs/reference/pipelines.md
+  // docs/events.md#partitions
   { of: /^events grow/, says: /can only grow, not to|at least that many partitions/, when: always },
   { of: /^events grow/, says: /events, whose keys would move|may have unread events/, when: always },
   { of: /^events grow/, says: /has moved to|events move/, when: ({ isMoving }) => isMoving },
   { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 
-  // docs/reference/operators.md
+  // docs/events.md#partitions, for operators
   { of: /^events grow/, says: /moves its state when it runs again/, when: ({ isStopping }) => isStopping },
   { of: /^events grow/, says: /still moves its state for another growth/, when: ({ hasGrown }) => hasGrown },
   {
@@ -51,10 +51,10 @@ const REFUSALS: readonly Refusal[] = [
     when: ({ history }) => possible(history, 'reprocess').length > 0,
   },
 
-  // docs/reference/runs.md
+  // docs/jobs.md#the-handle
   { of: /^events (grow|move)/, says: /has not finished the cancel or retry of a selection/, when: always },
 
-  // docs/reference/moving-topics.md
+  // docs/apache-kafka.md#moving-topics
   {
     of: /^events move --all/,
     says: /has not skipped all cancelled or erased events/,

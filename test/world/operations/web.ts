@@ -1,4 +1,4 @@
-/** A web process: it starts, reads and cancels work, but runs no handlers (docs/web-and-worker.md). */
+/** A web process: it starts, reads and cancels work, but runs no handlers (docs/apps.md#web-and-worker-processes). */
 
 import { type Args, type StepKinds, stepKind, type World } from '../contracts.ts';
 import { WORK } from '../work/index.ts';

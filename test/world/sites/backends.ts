@@ -52,8 +52,9 @@ export class Backend {
     const host = this.#world.network.addressOf(this.#computer);
     const ensemble = { replicas: 1, dataDir: 'data', host, ...HEARTBEAT, ...SETTINGS[this.#name] };
     const { start, defineApp } = thread.load<Library['threadkeeper']>('runtime/app/index.js');
-    // Only an app has a page, on which the auditor of streams reads topics.
-    const app = this.#world.mix.streams && defineApp({ config: { ensemble }, signals: false, log });
+    // Only an app has a page, on which the auditor of streams reads topics. An app would close the ensemble's znodes to others.
+    const hasPage = this.#name === 'broker' && this.#world.mix.streams !== undefined;
+    const app = hasPage ? defineApp({ config: { ensemble }, signals: false, log }) : undefined;
     await (app?.start() ?? start({ config: { ensemble }, log }));
     this.#page = app?.page(PAGE_OPTIONS) ?? null;
     this.#thread = thread;

@@ -93,7 +93,11 @@ async function withKeptValues(recorder: Recorder, streams: StreamSurvey): Promis
 async function survey(recorder: Recorder, closing: Closing): Promise<void> {
   const began = recorder.stamp();
   const streams = await withKeptValues(recorder, await untilComplete(recorder, closing));
-  const letters = (await ask(recorder, 0, ({ app }) => app.deadLetters())).map(({ topic, event, cause }) => ({
+  const stragglers = graphOf(recorder).sources.flatMap(({ topic, hasStragglers }) => (hasStragglers ? topic : []));
+  const all = await ask(recorder, 0, ({ app }) => app.deadLetters());
+  // The auditor knows which of those events are late, and compares the results.
+  const unexpected = all.filter(({ topic, setAside }) => setAside?.cause !== 'late' || !stragglers.includes(topic));
+  const letters = unexpected.map(({ topic, event, cause }) => ({
     pipeline: topic,
     id: markOf(fieldsOf(fieldsOf(event).data)),
     cause: cause.message,
@@ -124,7 +128,7 @@ async function readTopic(recorder: Recorder, topic: string): Promise<StoredEvent
       ? ask(recorder, 0, (shop) => shop.ask('events.search', params))
       : (await backendOf(world, 'broker')).ask('events.search', params);
   const found: Found[] = [];
-  for (let before: unknown = 'end'; before !== null; ) {
+  for (let before: unknown = 'end'; before !== null;) {
     const page = (await search({ topic, before, limit: 1000 })) as SearchPage;
     found.push(...page.events);
     before = page.next;

@@ -68,7 +68,8 @@ export function erase(recorder: Recorder, via: number, keys: Omit<Target, 'pipel
   const target = { pipeline: null, ...keys };
   return recorder.insist(via, { name: 'erase', ...target, given: {} }, async ({ app }, host) => {
     const [ids, began] = [idsUnder(recorder, target), recorder.world.clock.nowMs];
-    const eraseOnce = () => app.erase(keys.isPrefix ? { prefix: keys.key } : keys.key);
+    // A release may lack a pipeline whose topic has the key, and an erase without options then refuses.
+    const eraseOnce = () => app.erase(keys.isPrefix ? { prefix: keys.key } : keys.key, { topics: [] });
     let { left } = await eraseOnce();
     while (missesPool(recorder, left)) ({ left } = await host.thread.sleep(ERASE_AGAIN_MS).then(eraseOnce));
     // A cancel stores the id that its caller gives, also once that event is erased.

@@ -1,5 +1,5 @@
 /**
- * A short job runs before its start is stored, and one commit then has both its start and its end (docs/reference/tasks.md). Whatever
+ * A short job runs before its start is stored, and one commit then has both its start and its end (docs/api/threadkeeper.plugin.md#tasksetting). Whatever
  * comes in between has to split that pass. It lasts only a moment, so other steps rarely meet it. This one aims at it.
  */
 

@@ -50,7 +50,7 @@ class ConnectionFollower implements CommitFollower {
   onCommit(commit: Commit, changes: readonly CommittedChange[]): void {
     if (this.#connection.phase !== 'established' || commit.zxid <= this.#since) return;
     const allowed = changes.filter((change) => this.#mayRead(change));
-    for (let from = 0; from < allowed.length; ) from = this.#writeFrame(commit, allowed, from);
+    for (let from = 0; from < allowed.length;) from = this.#writeFrame(commit, allowed, from);
   }
 
   // The parent's ACL protects the names of its children, as with watches.

@@ -118,7 +118,7 @@ class WatchCatchUp implements CatchUp {
 
   /** Handles one portion. @returns whether it was the last, and the reply has been written */
   advance(): boolean {
-    for (let count = 0; count < PORTION_PATHS; ) {
+    for (let count = 0; count < PORTION_PATHS;) {
       if (this.#left > 0) {
         this.#left -= 1;
         count += 1;

@@ -56,7 +56,7 @@ export class Ranks {
     }
     if (!joined.kind.isPublished) return;
     const { priority } = joined.rank;
-    for (let ahead = cursor; ahead?.kind.hasHeadStart && raise(ahead, priority); ) ahead = ahead.next;
+    for (let ahead = cursor; ahead?.kind.hasHeadStart && raise(ahead, priority);) ahead = ahead.next;
     if (priority >= DEFAULT_PRIORITY || priority >= (this.#urgent.get(key) ?? Infinity)) return;
     this.#urgent.set(ownString(key), priority);
     if (this.#urgent.size > URGENT_KEYS_MAX) this.#urgent.delete(this.#urgent.keys().next().value ?? key);

@@ -3,9 +3,10 @@
  * cache would fail them all for one that is missing or forbidden, and can only forget them all.
  */
 
-import { type Broker, metadataV12, ResponseError } from '@platformatic/kafka';
+import { type Broker, type metadataV12, ResponseError } from '@platformatic/kafka';
 import type { Clock } from 'threadkeeper/plugin';
 
+const METADATA_API = { key: 3, version: 12 };
 const UNKNOWN_TOPIC = 3;
 
 type Metadata = metadataV12.MetadataResponse;
@@ -103,7 +104,7 @@ function layoutIn(metadata: Metadata, topic: string): TopicLayout {
   const found = metadata.topics.find(({ name }) => name === topic);
   if (found === undefined) throw new Error(`Kafka returned nothing about topic ${topic}`);
   if (found.errorCode === UNKNOWN_TOPIC) throw new UnknownTopicError(`Unknown topic ${topic}.`);
-  const { key, version } = metadataV12.api;
+  const { key, version } = METADATA_API;
   if (found.errorCode !== 0) throw new ResponseError(key, version, { [topic]: [found.errorCode, null] }, metadata);
   const partitions = [...found.partitions]
     .sort((one, other) => one.partitionIndex - other.partitionIndex)

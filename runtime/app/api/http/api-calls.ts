@@ -43,6 +43,7 @@ export interface ApiCall {
   readonly name: string;
   readonly params: Readonly<Record<string, unknown>>;
   readonly wantsEvents: boolean;
+  readonly caller?: string | undefined;
   /** A stream waits for the client to read. */
   readonly onFull: () => void;
   /** The response has begun, and waits for the backup. */
@@ -53,7 +54,7 @@ export interface ApiCall {
 /** Answers a call. Rejects only if nothing has been sent. */
 export async function answerCall(
   response: ServerResponse,
-  { name, params, wantsEvents, onFull, onWaiting, signal }: ApiCall,
+  { name, params, wantsEvents, onFull, onWaiting, caller, signal }: ApiCall,
   { requests, host }: { readonly requests: AdminRequests<Runtime>; readonly host: Runtime },
 ): Promise<void> {
   const isOwnCall = response.req.headers[CALLER_HEADER] === THIS_PROCESS;
@@ -64,7 +65,7 @@ export async function answerCall(
     response.writeHead(200, { 'content-type': 'application/json', [STORED_HEADER]: 'yes', ...UNBUFFERED }).write(' ');
     onWaiting();
   };
-  const answer = requests.answer(name, params, { host, signal, isOwnCall, onStored });
+  const answer = requests.answer(name, params, { host, signal, isOwnCall, onStored, caller });
   if (answer.type === 'value') {
     const value = (await answer.value) ?? null;
     if (!response.headersSent) response.writeHead(200, { 'content-type': 'application/json' });
@@ -110,6 +111,7 @@ export function statusOf(error: unknown): number {
   if (isOutcome(error, 'BAD_VERSION', 'NODE_EXISTS', 'NOT_EMPTY')) return 409;
   const code = isError(error) && 'code' in error ? error.code : null;
   if (code === 'UNKNOWN_REQUEST') return 404;
+  if (code === 'UNKNOWN_OUTCOME') return 409;
   if (error instanceof RequestError && error.reason === 'conflict') return 409;
   const isInvalid = [TypeError, RangeError, EventFormatError, ConfigError].some((kind) => error instanceof kind);
   return isInvalid || isOutcome(error, 'BAD_ARGUMENTS') ? 400 : 500;

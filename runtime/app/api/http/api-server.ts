@@ -24,6 +24,7 @@ import { isBatchRoute } from '../../calls/link/request-batches.ts';
 import { type Admission, admit, type PageHead, type Refusal } from './admission.ts';
 import { answerCall, apiRefusal, describeProblem, openApi, statusOf } from './api-calls.ts';
 import { withoutPrefix } from './proxy-prefix.ts';
+import { attemptIn, RepeatedCalls } from './repeated-calls.ts';
 
 /** Requests that wait for a handler or for the backup get this many more connections, so that they hold up no other call. */
 export const WAITING_MAX = 8192;
@@ -65,6 +66,7 @@ export class ApiServer {
   readonly #open = new Set<http.ServerResponse>();
   /** Those that wait for a handler or for the backup. */
   readonly #waiting = new Set<http.ServerResponse>();
+  readonly #repeats = new RepeatedCalls();
   #isClosing = false;
 
   constructor(options: ApiOptions) {
@@ -133,18 +135,24 @@ export class ApiServer {
     const params =
       method === 'POST' ? await readBody(request, this.#bodies) : parseParams(url.searchParams.get('params') ?? '{}');
     const isMounted = isTrusted && headers[CALLER_HEADER] === MOUNTED_PAGE;
-    if ((!isTrusted || isMounted) && (access === 'change' || access === 'privileged'))
-      this.#tellChange(name, params, {
-        user: admission.user,
-        address: isMounted ? 'a user of app.page' : request.socket.remoteAddress,
-      });
+    const address = isMounted ? 'a user of app.page' : request.socket.remoteAddress;
+    const caller = !isTrusted || isMounted ? callerOf(admission.user, address) : undefined;
+    if (caller !== undefined && (access === 'change' || access === 'privileged'))
+      this.#tellChange(name, params, caller);
+    const attempt = attemptIn(headers);
+    if (attempt !== null) {
+      // It goes on if its connection is lost, so that a repeat gets the whole outcome.
+      const answer = () => requests.answer(name, params, { host, signal: sharedAbort().signal, caller });
+      const isAlone = host.pipelines.config.ensemble.connect === null;
+      return sendJson(response, 200, (await this.#repeats.once(name, attempt, answer, { isAlone })) ?? null);
+    }
     const gone = sharedAbort();
     response.once('close', () => gone.abort(GONE));
     const onWaiting = (): void => this.#countAsWaiting(response);
     if (name === 'runtime.request') onWaiting();
     const wantsEvents = (headers.accept ?? '').includes('text/event-stream');
     const onFull = (): void => this.#unread.countStream(response);
-    const call = { name, params, wantsEvents, onFull, onWaiting, signal: gone.signal };
+    const call = { name, params, wantsEvents, onFull, onWaiting, caller, signal: gone.signal };
     await answerCall(response, call, { requests, host }).catch((error: unknown) => {
       // A query of other names is no error by itself: it may be there for a cache or a proxy.
       const isMisplaced = method === 'GET' && url.search !== '' && !url.searchParams.has('params');
@@ -175,7 +183,11 @@ export class ApiServer {
   async #sendData(response: http.ServerResponse, path: string): Promise<void> {
     const { znodeBytes } = await import('../requests/znode-requests.ts');
     const bytes = await znodeBytes(await this.#options.runtime(), path);
-    const name = encodeURIComponent(path.slice(path.lastIndexOf('/') + 1) || 'root');
+    // RFC 8187 allows fewer characters than a URL does.
+    const name = encodeURIComponent(path.slice(path.lastIndexOf('/') + 1) || 'root').replace(
+      /['()*]/g,
+      (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`,
+    );
     response.writeHead(200, {
       'content-type': 'application/octet-stream',
       'content-disposition': `attachment; filename*=UTF-8''${name}`,
@@ -184,19 +196,18 @@ export class ApiServer {
   }
 
   /** Logs who changed what, without any data. */
-  #tellChange(
-    name: string,
-    params: Readonly<Record<string, unknown>>,
-    { user, address = 'unknown' }: { readonly user: string | null; readonly address: string | undefined },
-  ): void {
+  #tellChange(name: string, params: Readonly<Record<string, unknown>>, caller: string): void {
     const subjects = ['path', 'pipeline', 'topic', 'group', 'replica', 'to'].flatMap((key) => {
       const value = params[key];
       return typeof value === 'string' || typeof value === 'number' ? [`${key} ${value}`] : [];
     });
     if (params.dryRun === true) subjects.push('dry run');
-    const who = user === null ? address : `${JSON.stringify(user)} at ${address}`;
-    this.#options.log('info', `page: ${[name, ...subjects].join(', ')}; by ${who}`);
+    this.#options.log('info', `page: ${[name, ...subjects].join(', ')}; by ${caller}`);
   }
+}
+
+function callerOf(user: string | null, address = 'unknown'): string {
+  return user === null ? address : `${JSON.stringify(user)} at ${address}`;
 }
 
 async function readBody(

@@ -1,8 +1,9 @@
-/** The requests that need the page's history: the dashboard, and the data of the charts. */
+/** The requests that only the page sends: the dashboard, the data of the charts, and the reading of a typed time. */
 
 import { optional, text } from '../../../../core/kit/fields.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { Notice } from '../../../../core/kit/findings/notice.ts';
+import { parseTime, timeAgo } from '../../../../core/kit/written-time.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -30,6 +31,8 @@ export interface Dashboard {
   readonly replicas: { readonly serving: number; readonly total: number } | null;
   /** How many processes share the pipelines. */
   readonly processes: number;
+  /** Whether the port refuses changes. */
+  readonly isReadOnly: boolean;
 }
 
 export interface History extends FlowSeries {
@@ -38,9 +41,17 @@ export interface History extends FlowSeries {
   readonly progress: Pick<FlowSeries, 'handled' | 'callMs'>;
 }
 
-export function dashboardRequests(sampler: FlowSampler): AdminRequestGroup<Runtime> {
+export function dashboardRequests(sampler: FlowSampler, { readOnly = false } = {}): AdminRequestGroup<Runtime> {
   return {
-    dashboard: answered('read', {}, (_, { host }) => dashboardOf(host, sampler)),
+    dashboard: answered(
+      'read',
+      {},
+      async (_, { host }): Promise<Dashboard> => ({ ...(await dashboardOf(host, sampler)), isReadOnly: readOnly }),
+    ),
+    /** A form takes the same times and ages as the command line. */
+    'time.parse': answered('read', { text: optional(text()) }, ({ text: typed }) =>
+      typed === null ? null : Math.floor(timeAgo(typed, wallMs()) ?? parseTime(typed)),
+    ),
     'pipelines.history': answered('read', { pipeline: optional(text()) }, ({ pipeline }): History => {
       const { handled, callMs } = sampler.progress.series(pipeline, monotonicMs());
       return { timeMs: wallMs(), ...sampler.history.series(pipeline, monotonicMs()), progress: { handled, callMs } };
@@ -48,7 +59,7 @@ export function dashboardRequests(sampler: FlowSampler): AdminRequestGroup<Runti
   };
 }
 
-async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboard> {
+async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Omit<Dashboard, 'isReadOnly'>> {
   const asking = host.status();
   const [status, own, others = []] = await Promise.all([
     asking,

@@ -12,11 +12,13 @@ import { type HttpLink, RuntimeConnectionError } from '../../calls/link/http-lin
 import type { AppPageOptions } from '../../calls/operations/page-options.ts';
 import { type Refusal, refusalOfOtherSites } from '../http/admission.ts';
 import { BODY_BYTES_MAX } from '../http/api-server.ts';
+import { ATTEMPT_HEADERS } from '../http/repeated-calls.ts';
 import { PAGE_HEADERS, pageAt, pageFile } from './page-files.ts';
 
 const API_PATH = /^\/(?:api(?:\/[\w.]+)?|data)$/;
 /** The browser gives up after 20 s, and could not say which process is silent. */
 const DASHBOARD_WITHIN_MS = 15_000;
+const FORWARDED_HEADERS = ['accept', ...ATTEMPT_HEADERS];
 const PASSED_HEADERS = ['content-type', 'content-disposition', 'x-accel-buffering'];
 /** A shared cache would skip `authorize`, and compression would hold back the pieces of a stream. */
 const HEADERS = { ...PAGE_HEADERS, 'cache-control': 'private, no-store, no-transform' };
@@ -89,8 +91,8 @@ async function forward(request: Request, path: string, link: HttpLink): Promise<
   if (length === 0 && Number(request.headers.get('content-length')) > '{}'.length)
     return refuse({ status: 500, text: 'a body parser has consumed this request: mount app.page before it' });
   const { method, signal } = request;
-  const accept = request.headers.get('accept') ?? '';
-  const response = await link.forward({ method, path, accept, body: Buffer.concat(chunks), signal });
+  const asked = Object.fromEntries([...request.headers].filter(([name]) => FORWARDED_HEADERS.includes(name)));
+  const response = await link.forward({ method, path, passed: asked, body: Buffer.concat(chunks), signal });
   const passed = Object.entries(response.headers).filter(([name]) => PASSED_HEADERS.includes(name));
   const pieces: AsyncIterator<Uint8Array> = response[Symbol.asyncIterator]();
   const body = new ReadableStream<Uint8Array>({

@@ -34,7 +34,7 @@ const LIBRARIES: Readonly<Record<string, string>> = {
 const MODULES = existsSync(FOLDER) ? readdirSync(FOLDER).filter((name) => name.endsWith('.js')) : [];
 /** The views that main.tsx makes lazy load when they are opened. */
 const LATER =
-  /^(key(?!-search)|run-(actions|changes|folds|start|step|waits)|stream-|(pipeline|pipeline-lists|kept-tables|backfill|confirmation|reprocess|step-tracks|tenants|runs|config|schedules|sessions|tree|znode|lock)\.)/;
+  /^(key(?!-search)|run-(actions|changes|folds|start|step|waits)|stream-|(pipeline|pipeline-lists|kept-\w+|letters|event-repairs|groups|schemas|backfill|confirmation|reprocess|step-tracks|tenants|runs|config|schedules|sessions|tree|znode[\w-]*|lock)\.)/;
 const FIRST_MODULES = MODULES.filter((name) => !LATER.test(name));
 
 /** The page's URLs are relative, so a proxy's prefix must end with a slash. Only the browser knows whether it does. */

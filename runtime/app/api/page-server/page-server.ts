@@ -53,7 +53,7 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
         import('../requests/all-requests.ts'),
         import('./dashboard.ts'),
       ]);
-      return adminRequests(dashboardRequests(sampler));
+      return adminRequests(dashboardRequests(sampler, ui));
     },
     onWaiting(count) {
       server.maxConnections = CONNECTIONS_MAX + Math.min(count, WAITING_MAX);

@@ -6,10 +6,12 @@ import { BACKUP_REQUESTS } from './backup-requests.ts';
 import { CONFIG_REQUESTS } from './config-requests.ts';
 import { EVENT_REQUESTS } from './event-requests.ts';
 import { KEY_REQUESTS } from './key-requests.ts';
+import { LETTER_REQUESTS } from './letter-requests.ts';
 import { LOSS_REQUESTS } from './loss-requests.ts';
 import { type BATCH_REQUESTS, OPERATION_REQUESTS } from './operation-requests.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
+import { QUERY_REQUESTS } from './query-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
 import { RUN_CALL_REQUESTS } from './run-calls.ts';
 import { RUN_REQUESTS } from './run-requests.ts';
@@ -17,6 +19,7 @@ import { RUN_SEARCH_REQUESTS } from './run-search.ts';
 import { RUN_WAKE_REQUESTS } from './run-wake.ts';
 import { SESSION_REQUESTS } from './session-requests.ts';
 import { withOtherPools } from './whole-app.ts';
+import { ZNODE_CHANGE_REQUESTS } from './znode-changes.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
 
 export { REPLICA_REQUESTS };
@@ -25,7 +28,9 @@ export { REPLICA_REQUESTS };
 export type CommandRequests = typeof REPLICA_REQUESTS &
   typeof EVENT_REQUESTS &
   typeof PIPELINE_REQUESTS &
+  typeof LETTER_REQUESTS &
   typeof KEY_REQUESTS &
+  typeof QUERY_REQUESTS &
   typeof RUN_REQUESTS &
   typeof RUN_SEARCH_REQUESTS &
   typeof RUN_CALL_REQUESTS &
@@ -39,9 +44,12 @@ export const COMMON_REQUESTS: readonly AdminRequestGroup<Runtime>[] = [
   REPLICA_REQUESTS,
   PROCESS_REQUESTS,
   ZNODE_REQUESTS,
+  ZNODE_CHANGE_REQUESTS,
   EVENT_REQUESTS,
   PIPELINE_REQUESTS,
+  LETTER_REQUESTS,
   KEY_REQUESTS,
+  QUERY_REQUESTS,
   RUN_REQUESTS,
   RUN_SEARCH_REQUESTS,
   RUN_CALL_REQUESTS,

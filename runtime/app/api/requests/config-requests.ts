@@ -19,13 +19,13 @@ export const CONFIG_REQUESTS = {
   'config.plan': answered('privileged', SOURCE, ({ to, ...source }, { host }) =>
     coded(() => (to === null ? host.liveConfig.plan(given(source)) : host.liveConfig.planRollback(to))),
   ),
-  'config.apply': answered('privileged', { ...SOURCE, ...APPLYING }, ({ to, file, content, ...applying }, { host }) =>
-    coded(() =>
-      to === null
-        ? host.liveConfig.apply(given({ file, content }), given(applying))
-        : host.liveConfig.rollback(to, given(applying)),
-    ),
-  ),
+  'config.apply': answered('privileged', { ...SOURCE, ...APPLYING }, (params, { host, caller }) => {
+    const { to, file, content, author, ...rest } = params;
+    const applying = given({ ...rest, author: author ?? caller });
+    return coded(() =>
+      to === null ? host.liveConfig.apply(given({ file, content }), applying) : host.liveConfig.rollback(to, applying),
+    );
+  }),
   'config.compare': answered(
     'change',
     { pipelines: list(WANTED_PIPELINE), dataDir: optional(text()) },

@@ -85,12 +85,16 @@ export const EVENT_REQUESTS = {
       /** A place; left out where `last` says how many. */
       from: derived(place),
       last: optional(number({ min: 0, max: TAIL_LAST_MAX, whole: true })),
+      /** It ends before this place. */
+      to: derived(place),
+      key: derived(text()),
       partition,
       follow: flag(false),
       ...query,
     },
     ({ from, last, text: wanted, field, ...tail }, { host, signal }) => {
       if (last === null && from === undefined) throw new TypeError('from: expected a position, or last, found nothing');
+      if (tail.to !== undefined && tail.follow) throw new TypeError('to: it cannot end somewhere, and also follow');
       const start = last === null ? from : { last };
       const pieces = tailOf(host, { ...tail, partition: tail.partition ?? undefined, from: start, signal });
       return wanted === null ? pieces : matching(pieces, { text: wanted, field });
@@ -247,7 +251,8 @@ async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { rea
       ? pieces
       : withRecords(pieces, await decoderOf(host, topic));
   }
-  if (typeof options.from === 'object' && 'offset' in options.from) checkTypedOffset(opened, options.from.offset);
+  for (const one of [options.from, options.to])
+    if (typeof one === 'object' && 'offset' in one) checkTypedOffset(opened, one.offset);
   const decode = await decoderOf(host, topic);
   for await (const piece of tailTopic(opened, options)) {
     yield piece.type === 'event' ? await decode(piece) : piece;
@@ -290,7 +295,7 @@ async function decoderOf({ pipelines }: Runtime, topic: string): Promise<Decoder
 }
 
 /** Null if the topic is not in the event log, or only an old copy is. */
-async function loggedTopic(host: Runtime, topic: string): Promise<TopicLog | null> {
+export async function loggedTopic(host: Runtime, topic: string): Promise<TopicLog | null> {
   const log = host.hasEventLog ? await host.eventLog() : null;
   return log !== null && !isElsewhere(host, log, topic) && (await log.hasTopic(topic))
     ? await log.openTopic(topic)

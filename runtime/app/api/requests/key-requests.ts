@@ -4,11 +4,12 @@ import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts
 import { type Labels, PROBLEM_LABEL } from '../../../../core/events/labels/labels.ts';
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { matches } from '../../../../core/events/results/redrive.ts';
+import { RequestError } from '../../../../core/events/results/reply.ts';
 import type { KeyTimer } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
-import { pluginMessageOf } from '../../../../core/kit/errors.ts';
-import { derived, flag, number, text } from '../../../../core/kit/fields.ts';
+import { derived, flag, number, oneOf, text } from '../../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import { type RecentKeyLine, recentLinesOf } from '../../../kit/logger.ts';
@@ -16,9 +17,9 @@ import type { InspectedState, InspectRequest } from '../../../pipelines/base/han
 import { TIMELINE_LIMIT_MAX } from '../../../pipelines/operations/keys/timelines.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page } from '../../calls/operations/table.ts';
+import { type ShownLetter, shownLetter } from './letter-requests.ts';
 import { type ListedRun, OperatorRuns } from './listed-runs.ts';
 import { plain } from './operation-requests.ts';
-import type { ShownLetter } from './pipeline-requests.ts';
 
 const TIMERS_MAX = 100;
 const LETTERS_MAX = 20;
@@ -69,10 +70,11 @@ export const KEY_REQUESTS = {
     { prefix: text(), limit: number({ min: 1, max: 100, whole: true, otherwise: 8 }) },
     async ({ prefix, limit }, { host }) => {
       const { pipelines } = host;
+      const request = { prefix, after: null, limit, raw: true };
       const found = new Set(await pipelines.keys.keysWithTimeline(prefix, limit));
       for (const { key } of pipelines.parked()) if (key?.startsWith(prefix)) found.add(key);
       for (const name of pipelines.config.pipelines.flatMap((one) => tablesOf(host, one.name)))
-        for await (const { key } of host.states(name, { prefix, limit, raw: true })) found.add(key);
+        for (const { key } of (await pipelines.keys.tableOf(name).entries(request)).entries) found.add(key);
       return [...found].sort().slice(0, limit);
     },
   ),
@@ -85,7 +87,7 @@ export const KEY_REQUESTS = {
       pipeline: derived(text()),
     },
     async function* ({ key, ...options }, { host }): AsyncGenerator<TimelineEntry> {
-      yield* await host.timeline(key, options);
+      for (const entry of await host.timeline(key, options)) yield withKeptValue(host, entry);
     },
   ),
   'keys.show': answered('read', { key: text() }, async ({ key }, { host }): Promise<KeyReport> => {
@@ -114,8 +116,29 @@ export const KEY_REQUESTS = {
     return { entries: entries.map(({ key, labels }) => ({ key, problem: labels?.[PROBLEM_LABEL] })), next };
   }),
   'keys.states': plain('states', (found) => found),
+  'keys.count': answered('read', { pipeline: text() }, ({ pipeline }, { host }) =>
+    host.pipelines.keys.tableOf(pipeline).count(),
+  ),
   'keys.history': plain('historyOf', (found) => found),
   'keys.tasks': plain('tasks', ({ entries, next }) => ({ entries: entries.map(({ data: _, ...task }) => task), next })),
+  /** Fires or cancels a timer, unless it has fired or was set again since the caller saw it. */
+  'keys.endTimer': answered(
+    'change',
+    { ...ofKey, name: text(), atMs: number(), by: oneOf(['fire', 'cancel']) },
+    async ({ pipeline, key, name, atMs, by }, { host }) => {
+      const timer = (await storedOf(host, pipeline, key))?.timers.find((one) => one.name === name);
+      if (timer?.atMs !== atMs) throw new RequestError('conflict', `timer ${name} has ended, or was set again`);
+      await host.setState(pipeline, key, {
+        timers: { [name]: by === 'fire' ? { afterMs: 0, data: timer.data } : null },
+      });
+    },
+  ),
+  /** By its id, because the key's next task may have the same name. */
+  'keys.abortTask': answered('change', { ...ofKey, id: text() }, async ({ pipeline, key, id }, { host }) => {
+    for await (const task of host.tasks(pipeline, key))
+      if (task.id === id) return await host.setState(pipeline, key, { tasks: { [task.name]: null } });
+    throw new RequestError('conflict', 'this task has ended');
+  }),
   'keys.entries': answered(
     'read',
     { ...ofKey, ...page, reverse: flag(false) },
@@ -132,6 +155,19 @@ export const KEY_REQUESTS = {
     host.pipelines.keysOf(pipeline).query((records) => ({ json: entriesIn(records, host, pipeline, key).text(name) })),
   ),
 } satisfies AdminRequestGroup<Runtime>;
+
+/** A kept value is stored with its rank, which only the runtime needs. */
+function withKeptValue({ pipelines }: Runtime, entry: TimelineEntry): TimelineEntry {
+  const [pipeline] = splitTableName(entry.pipeline);
+  const isKept = (pipelines.services.keyStates.get(pipeline)?.tables.length ?? 0) > 0;
+  if (!isKept || entry.isCut || entry.state == null) return entry;
+  return { ...entry, state: propertiesOf(entry.state).value };
+}
+
+async function storedOf({ pipelines }: Runtime, pipeline: string, key: string) {
+  const { entries } = await pipelines.keys.tableOf(pipeline).entries({ prefix: key, after: null, limit: 1, raw: true });
+  return entries.find((one) => one.key === key);
+}
 
 /** The names under which programs read the state of a pipeline. */
 function tablesOf({ pipelines }: Runtime, pipeline: string): readonly string[] {
@@ -158,14 +194,11 @@ async function partOf(
   { name: pipeline, topic }: Readonly<Record<'name' | 'topic', string>>,
   key: string,
 ): Promise<KeyPart> {
-  const { pipelines } = host;
   const [owner, table] = splitTableName(pipeline);
   const all = table === '' ? await host.deadLetters(pipeline) : [];
   const letters = all.filter((letter) => matches({ key }, letter)).slice(-LETTERS_MAX);
   const hasState = tablesOf(host, owner).includes(pipeline);
-  const first = { prefix: key, after: null, limit: 1, raw: true };
-  const { entries = [] } = hasState ? await pipelines.keys.tableOf(pipeline).entries(first) : {};
-  const stored = entries.find((one) => one.key === key);
+  const stored = hasState ? await storedOf(host, pipeline, key) : undefined;
   const runs = new OperatorRuns(host, { pipeline });
   const [run = null] = stored && runs.kind ? await runs.read([key]) : [];
   return {
@@ -181,6 +214,6 @@ async function partOf(
     labels: stored?.labels,
     lines: stored === undefined ? [] : recentLinesOf(pipeline, key),
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],
-    letters: letters.map((letter) => ({ ...letter, detail: pluginMessageOf(letter.cause) })),
+    letters: letters.map(shownLetter),
   };
 }

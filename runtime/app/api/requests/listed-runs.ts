@@ -7,6 +7,7 @@ import { type JobTimes, jobTimesOf } from '../../../../core/events/scheduling/qu
 import type { RunsBackend } from '../../../../plugins/runs/backend.ts';
 import { backendOf, queueOf } from '../../../../plugins/runs/backend-of.ts';
 import type { Decision, Names } from '../../../../plugins/runs/queue.ts';
+import { rowOf } from '../../../../plugins/runs/run-row.ts';
 import { hasEnded, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { hasPosition, isInTime, type RunFilter } from '../../../../plugins/runs/selected.ts';
 import { wallMs } from '../../../kit/clock.ts';
@@ -26,6 +27,21 @@ export interface ListedRun extends RunRow, Omit<RunPosition, 'phase' | 'error'>,
   readonly phase: RunPhase | null;
   /** Set for an ended run. */
   readonly canRemove?: true | undefined;
+}
+
+const PEEKS_AT_ONCE = 100;
+
+function unstartedRun(key: string, run: WorkflowRun): ListedRun {
+  const { time = new Date(0).toISOString(), data } = run.event ?? {};
+  return {
+    ...rowOf(key, run, { workflow: run.workflow }, { canRetry: false, canCancel: true, canSkipUndo: false }),
+    startedAtMs: Date.parse(time),
+    started: time,
+    phase: run.phase ?? 'waiting',
+    steps: [],
+    undos: [],
+    preview: data === undefined ? undefined : previewOf(data),
+  };
 }
 
 /** The runs of one pipeline that pass a filter, in the process of its worker. Create one for each request. */
@@ -69,7 +85,7 @@ export class OperatorRuns {
 
   /** The runs of these keys that pass the filter. */
   async read(keys: readonly string[]): Promise<ListedRun[]> {
-    const { host, pipeline, filter } = this;
+    const { host, pipeline } = this;
     const listings = await this.listings(keys);
     const calls = host.pipelines.keys.queueCallsOf(pipeline)?.latest(new Set(keys));
     const runs = listings.map((listing): ListedRun => {
@@ -84,7 +100,40 @@ export class OperatorRuns {
         started,
       };
     });
-    return runs.filter((run) => (filter.status ?? run.status) === run.status && hasPosition(filter, run.key, run));
+    return runs.filter((run) => this.#passes(run));
+  }
+
+  /** The runs whose starts wait behind a pause or a backlog, and that pass the filter. No index has them yet. */
+  async unstarted(prefix: string, limit: number): Promise<ListedRun[]> {
+    return await this.#unstartedOf(await peeksOf(this.pipeline, this.host).unhandledKeys(prefix, limit));
+  }
+
+  /** Like `unstarted`, for these keys. */
+  async unstartedAmong(keys: readonly string[]): Promise<ListedRun[]> {
+    // One search costs less than a preview of each key, unless there is a backlog.
+    const unhandled = new Set(await peeksOf(this.pipeline, this.host).unhandledKeys('', keys.length));
+    return await this.#unstartedOf(unhandled.size < keys.length ? keys.filter((key) => unhandled.has(key)) : keys);
+  }
+
+  async #unstartedOf(keys: readonly string[]): Promise<ListedRun[]> {
+    const peeks = peeksOf(this.pipeline, this.host);
+    const found: ListedRun[] = [];
+    for (let at = 0; at < keys.length; at += PEEKS_AT_ONCE) {
+      const some = keys.slice(at, at + PEEKS_AT_ONCE);
+      const committed = await peeks.committed(some, (key) => this.kind?.listing(key));
+      const previews = some.map(async (key, index) => {
+        const run = (await peeks.once(key, { type: 'run' })) as WorkflowRun | undefined;
+        const { row, start } = committed[index] ?? {};
+        const isNew = row === undefined || row.status === 'not-started' || start?.time !== run?.event?.time;
+        return run !== undefined && isNew && !hasEnded(run) ? unstartedRun(key, run) : [];
+      });
+      found.push(...(await Promise.all(previews)).flat());
+    }
+    return found.filter((run) => isInTime(this.filter, Date.parse(run.started)) && this.#passes(run));
+  }
+
+  #passes(run: ListedRun): boolean {
+    return (this.filter.status ?? run.status) === run.status && hasPosition(this.filter, run.key, run);
   }
 
   async hasAny(): Promise<boolean> {

@@ -4,7 +4,7 @@
  * learns how many.
  */
 
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { largeBytesOf } from '../../../../core/kit/large-bytes.ts';
 import type { TailOptions, TailProblem } from '../../../events/topics.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
@@ -22,7 +22,7 @@ type LivePiece = LiveEvent | TailProblem;
 /** @throws RangeError for an unknown topic, or a request for past events */
 export async function* watchLive(
   host: Runtime,
-  { topic, from, partition, follow, signal }: TailOptions & { readonly topic: string },
+  { topic, from, key, partition, follow, signal }: TailOptions & { readonly topic: string },
 ): AsyncGenerator<LivePiece> {
   const isPast = from !== 'end' && !(typeof from === 'object' && 'last' in from);
   if (!host.pipelines.hasTopic(topic)) throw new RangeError(`there is no topic ${topic} (events topics lists them)`);
@@ -33,7 +33,9 @@ export async function* watchLive(
   }
   const buffer = new EventBuffer();
   const subscription = host.events(topic).subscribe({
-    next: (event) => buffer.add(event),
+    next(event) {
+      if (key === undefined || keyOf(event) === key) buffer.add(event);
+    },
     complete: () => buffer.end(),
   });
   const end = (): void => buffer.end();

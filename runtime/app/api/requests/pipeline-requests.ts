@@ -1,39 +1,19 @@
-/** The requests of `threadkeeper events` about pipelines: pause, resume, drain, parked events, dead letters. */
+/** The requests of `threadkeeper events` about pipelines: pause, resume, drain, parked events. */
 
-import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { UNFINISHED_KINDS } from '../../../../core/events/scheduling/unfinished.ts';
-import { pluginMessageOf } from '../../../../core/kit/errors.ts';
 import { derived, flag, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import type { ParkedEvent } from '../../../pipelines/base/pipeline-status.ts';
 import { firstStates, type KeyState, type TimerOfKey } from '../../../pipelines/base/state/key-states.ts';
-import { DEAD_LETTERS_MAX } from '../../../pipelines/event-path/dead-letters/dead-letters.ts';
-import { LETTERS_SHOWN_MAX, type RedriveReport } from '../../../pipelines/event-path/dead-letters/redrive.ts';
 import { RELEASE_MODES } from '../../../pipelines/event-path/executor.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { letterFilter, letterLimit, partition } from '../../calls/operations/param-fields.ts';
+import { partition } from '../../calls/operations/param-fields.ts';
 import { PAUSE } from '../../calls/operations/table.ts';
 import { OperatorRuns } from './listed-runs.ts';
 import { plain } from './operation-requests.ts';
 
 const WITHIN_MS_MAX = 24 * 3_600_000;
 const KEYS_MAX = 1_000_000;
-
-/** A summary that precedes the dead letters. */
-export interface LettersReport extends Omit<RedriveReport, 'letters'> {
-  readonly type: 'report';
-  /** All dead letters since the start of the process, including forgotten and redriven ones. */
-  readonly since: number;
-  /** How many memory keeps, if `from` is memory. */
-  readonly keptMax: number;
-}
-
-/** `detail` is the error without the names of the plugin and the hook. */
-export type ShownLetter = DeadLetter & { readonly detail: string };
-
-export type LettersPiece =
-  | LettersReport
-  | { readonly type: 'letter'; readonly letter: DeadLetter; readonly detail: string };
 
 const pipeline = text();
 /** Also in the other processes that share the pipeline. */
@@ -96,32 +76,14 @@ export const PIPELINE_REQUESTS = {
   'pipelines.release': answered(
     'change',
     /** `key: null` means events without a key; left out, events of all keys. */
-    { pipeline, by: oneOf(RELEASE_MODES), key: derived(optional(text())), partition, everywhere },
-    async ({ key, partition: index, everywhere: isForAll, ...release }, { host }) => ({
+    { pipeline, by: oneOf(RELEASE_MODES), key: derived(optional(text())), partition, id: optional(text()), everywhere },
+    async ({ key, partition: index, id, everywhere: isForAll, ...release }, { host }) => ({
       released: await ((isForAll && host.allProcesses) || host.pipelines).release({
         ...release,
         ...(key === undefined ? {} : { key }),
         ...(index === null ? {} : { partition: index }),
+        ...(id === null ? {} : { id }),
       }),
     }),
-  ),
-  'letters.list': streamed(
-    'read',
-    { pipeline, filter: letterFilter, limit: number({ min: 1, max: LETTERS_SHOWN_MAX, whole: true }) },
-    async function* ({ limit: shownMax, ...question }, { host, signal }): AsyncGenerator<LettersPiece> {
-      const { letters, ...report } = await host.pipelines.redrive({ ...question, shownMax, dryRun: true, signal });
-      const since = (await host.statusOf(question.pipeline)).deadLetters;
-      yield { type: 'report', ...report, since, keptMax: DEAD_LETTERS_MAX };
-      for (const letter of letters) yield { type: 'letter', letter, detail: pluginMessageOf(letter.cause) };
-    },
-  ),
-  'letters.redrive': plain('redrive', (report) => report),
-  'letters.discard': answered(
-    'change',
-    { pipeline, filter: letterFilter, limit: letterLimit },
-    async (options, { host, signal }) => {
-      const { letters: _, ...report } = await host.pipelines.redrive({ ...options, discards: true, signal });
-      return report;
-    },
   ),
 } satisfies AdminRequestGroup<Runtime>;

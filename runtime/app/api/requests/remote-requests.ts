@@ -159,7 +159,7 @@ function batched(access: 'traffic' | 'read', route: AdminHandler<Runtime> | unde
           if (ready.push([index, value]) === 1) setImmediate(() => wake());
         });
     }
-    for (let left = requests.length; left > 0; ) {
+    for (let left = requests.length; left > 0;) {
       if (ready.length === 0) await new Promise<void>((resolve) => (wake = resolve));
       left -= ready.length;
       yield { piece: ready.splice(0) };

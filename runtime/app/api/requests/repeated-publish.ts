@@ -43,7 +43,7 @@ async function collect(partition: Partition, sinceMs: number, stored: Set<string
   const end = (await partition.writtenEnd()) ?? 0;
   // A transaction of the previous owner hides the events after it until it is decided.
   while (((await partition.latestEnd()) ?? end) < end) await pause(POLL_MS);
-  for (let from = (await partition.offsetAt(sinceMs)) ?? end; from < end && !partition.isClosed; ) {
+  for (let from = (await partition.offsetAt(sinceMs)) ?? end; from < end && !partition.isClosed;) {
     const piece = await readPiece(partition, { from, bytesMax: READ_BYTES }, (logged) => identityOf(logged.event()));
     for (const identity of piece.events) stored.add(identity);
     from = piece.next;

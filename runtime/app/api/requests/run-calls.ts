@@ -2,7 +2,7 @@
 
 import type { StartRules } from '../../../../core/events/entries/run-kind.ts';
 import { EventDataError } from '../../../../core/hooks/index.ts';
-import { flag, json, optional, text, written } from '../../../../core/kit/fields.ts';
+import { flag, json, number, object, optional, text, written } from '../../../../core/kit/fields.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import { keyFor } from '../../../../plugins/runs/repeatable.ts';
 import { hasEnded, type RunPhase, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
@@ -26,7 +26,14 @@ const START = {
 };
 
 const RUN = { pipeline: text(), key: text() };
-const SEND = { ...RUN, type: text(), id: optional(text()), event: START.event };
+/** With `wait`, the event is sent only if the run is still in that `waitFor`. */
+const SEND = {
+  ...RUN,
+  type: text(),
+  id: optional(text()),
+  event: START.event,
+  wait: optional(object({ nth: optional(number()), startedAtMs: number() })),
+};
 
 export const RUN_CALL_REQUESTS = {
   /** Unlike a handle, it leaves a key's earlier run alone, and says that it has one. */
@@ -46,12 +53,16 @@ export const RUN_CALL_REQUESTS = {
     const { runs } = await handleOf(host, pipeline);
     return { run: await runs.get(key) };
   }),
-  'runs.send': answered('change', SEND, async ({ pipeline, key, type, id, event }, { host }) => {
+  'runs.send': answered('change', SEND, async ({ pipeline, key, type, id, event, wait }, { host }) => {
     const { runs } = await handleOf(host, pipeline);
     // With an id, it may be the repeat of an event that the run has read.
     const run = id === null ? await runs.get(key) : undefined;
     if (run !== undefined && hasEnded(run) && !isShownRefusal(run))
       throw new RangeError(`nothing was sent, because the run of key ${JSON.stringify(key)} is ${run.status}`);
+    const isWait = (step: WorkflowRun['steps'][number]): boolean =>
+      step.name === type && (step.nth ?? null) === wait?.nth && step.startedAtMs === wait.startedAtMs;
+    if (wait !== null && (run ?? (await runs.get(key)))?.steps.find(isWait)?.status !== 'pending')
+      throw new RangeError(`nothing was sent, because the run of key ${JSON.stringify(key)} has left that wait`);
     await runs.send(key, type, event.data, id === null ? {} : { id });
     return { pipeline, key };
   }),

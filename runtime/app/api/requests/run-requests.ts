@@ -60,17 +60,22 @@ export const RUN_REQUESTS = {
   'runs.cancel': answered('change', { ...CHANGE, ...CANCEL }, async (params, { host }): Promise<Cancelled> => {
     const { pipeline, keys, undo, status, phase, step } = params;
     const runs = new OperatorRuns(host, params);
-    const chosen = (await runs.read(checked(keys))).filter((run) => run.canCancel || (!undo && run.canSkipUndo));
     const { state, discarded } = await host.statusOf(pipeline);
     // Operators may drop a published cancel.
-    if (state === 'paused' && discarded === undefined) {
-      for (const run of chosen) await runs.backend.cancel(run.key, conditionsOf(params, run.status));
-      return { cancelled: 0, stored: chosen.length };
-    }
+    const canPublish = discarded === undefined;
+    // Read first, so that a start that is handled meanwhile is in both lists, and not in neither.
+    const unstarted = canPublish ? await runs.unstartedAmong(checked(keys)) : [];
+    const isUnstarted = new Set(unstarted.map(({ key }) => key));
+    const committed = (await runs.read(checked(keys))).filter(({ key }) => !isUnstarted.has(key));
+    const chosen = committed.filter((run) => run.canCancel || (!undo && run.canSkipUndo));
+    const isStored = state === 'paused' && canPublish;
+    const published = isStored ? [...chosen, ...unstarted] : unstarted;
+    await Promise.all(published.map((run) => runs.backend.cancel(run.key, conditionsOf(params, run.status))));
+    if (isStored) return { cancelled: 0, stored: published.length };
     // A command passes a backlog, in which an event may wait that takes its run out of the filter.
     if (chosen.length > 0 && (status ?? phase ?? step) !== null) await runs.untilSettled();
     const cancels = chosen.map((run) => runs.backend.command(run.key, 'cancel', conditionsOf(params, run.status)));
-    return { cancelled: (await Promise.all(cancels)).filter(Boolean).length };
+    return { cancelled: published.length + (await Promise.all(cancels)).filter(Boolean).length };
   }),
   /** Counts the runs that have taken their retries. With `version`, open runs get that first. */
   'runs.retry': answered('change', { ...CHANGE, version }, async ({ version, keys, ...params }, { host }) => {

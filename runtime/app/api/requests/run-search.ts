@@ -18,14 +18,14 @@ import { endsBackoffs, type RunFilter } from '../../../../plugins/runs/selected.
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { page } from '../../calls/operations/table.ts';
+import { page, peeksOf } from '../../calls/operations/table.ts';
 import { isCancelledWithAll, type ListedRun, OperatorRuns } from './listed-runs.ts';
 
 /**
- * Limits on how many runs we read: `atOnce` in one turn of the event loop, `page` for one page of a search, and the last two for the
- * steps and the causes of an overview.
+ * Limits on how many runs we read: `atOnce` in one turn of the event loop, `page` for one page of a search, two for the steps and the
+ * causes of an overview, and the last for the starts that are not handled yet.
  */
-const READ_MAX = { atOnce: 100, page: 2000, steps: 50, causes: 10_000 } as const;
+const READ_MAX = { atOnce: 100, page: 2000, steps: 50, causes: 10_000, unstarted: 1_000_000 } as const;
 const GROUPS_MAX = 50;
 
 /** The most frequent first. */
@@ -72,22 +72,27 @@ export const RUN_SEARCH_REQUESTS = {
     return await Promise.all(names.map((pipeline) => overviewOf(new OperatorRuns(host, { pipeline }), prefix, signal)));
   }),
   /** A page may be short or empty although it has a `next`. */
-  'runs.newest': answered('read', SEARCH, (params, { host, signal }) =>
-    newest(new OperatorRuns(host, params, signal), params, signal),
-  ),
+  'runs.newest': answered('read', SEARCH, async (params, { host, signal }) => {
+    const runs = new OperatorRuns(host, params, signal);
+    return await withUnstarted(runs, params, await newest(runs, params, signal));
+  }),
   /** Only this list has the runs without labels. */
-  'runs.byKey': answered('read', { ...SEARCH, reverse: flag(false) }, (params, { host, signal }) =>
-    byKey(new OperatorRuns(host, params), params, signal),
-  ),
-  /** The keys that a change of all matching runs would cover. A retry of all spares the runs that have refused their work. */
+  'runs.byKey': answered('read', { ...SEARCH, reverse: flag(false) }, async (params, { host, signal }) => {
+    const runs = new OperatorRuns(host, params);
+    return await withUnstarted(runs, params, await byKey(runs, params, signal));
+  }),
+  /** The keys that a change of all matching runs would cover, some maybe twice. A retry of all spares the runs that have refused their work. */
   'runs.select': answered('read', { ...SEARCH, to: oneOf(['retry', 'cancel', 'remove']) }, async (params, { host }) => {
     const untilMs = Math.min(params.untilMs ?? Infinity, wallMs());
     const matching = new OperatorRuns(host, { ...params, untilMs });
     const needsProblem = params.to === 'retry' && !endsBackoffs(matching.isJob, params);
+    // Read before any index, so that a start that is handled meanwhile is listed twice, and not missed.
+    const isFirstOfCancel = params.to === 'cancel' && params.after === null;
+    const unstarted = isFirstOfCancel ? await matching.unstarted(params.prefix, READ_MAX.unstarted) : [];
     const { keys, next } = await matching.backend.keys(
       requestOf(params, params, needsProblem ? { problem: true } : {}),
     );
-    const chosen = (await matching.read(keys)).filter((run) => isCoveredBy(params.to, run, params));
+    const chosen = [...(await matching.read(keys)), ...unstarted].filter((run) => isCoveredBy(params.to, run, params));
     const runs = chosen.map(({ phase, undos, undoCounts, isJob, isChild, retryVersion }) => ({
       phase,
       undos,
@@ -99,6 +104,14 @@ export const RUN_SEARCH_REQUESTS = {
     return { entries: chosen.map(({ key }) => key), runs, next, untilMs };
   }),
 } satisfies AdminRequestGroup<Runtime>;
+
+/** The first page begins with the first runs that a pause holds back. Each replaces its key's earlier run. */
+async function withUnstarted(runs: OperatorRuns, range: Range, { entries, next }: RunPage): Promise<RunPage> {
+  const isHeldBack = range.after === null && peeksOf(runs.pipeline, runs.host).isPaused;
+  const unstarted = isHeldBack ? await runs.unstarted(range.prefix, range.limit) : [];
+  const keys = new Set(unstarted.map(({ key }) => key));
+  return { entries: [...unstarted, ...entries.filter(({ key }) => !keys.has(key))], next };
+}
 
 function isCoveredBy(change: string, run: ListedRun, { status, phase }: RunFilter): boolean {
   if (change === 'cancel') return isCancelledWithAll(run, status ?? phase);

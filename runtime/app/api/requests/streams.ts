@@ -99,7 +99,7 @@ function messageWith<Piece>(piece: Piece): StreamPiece<Piece> {
 /** Lets a client tell a quiet stream from a dead connection, and ends a stream that fails with the failure. */
 export async function* withHeartbeats<Piece>(pieces: AsyncGenerator<Piece>): AsyncGenerator<StreamPiece<Piece>> {
   try {
-    for (let next = pieces.next(); ; ) {
+    for (let next = pieces.next(); ;) {
       let timer: NodeJS.Timeout | undefined;
       const result = await new Promise<IteratorResult<Piece> | null>((resolve, reject) => {
         timer = setTimeout(resolve, HEARTBEAT_MS, null).unref();

@@ -14,6 +14,7 @@ const OWN_ROUTES = ['pipelines.drain', 'pipelines.forget'];
 
 /** Each gets this process's response first. */
 const MERGES: Readonly<Record<string, (responses: readonly unknown[], params: Params) => unknown>> = {
+  'query.sources': (all) => all.flat(),
   'runs.pipelines': (all) => [...new Set(all.flat())],
   'runs.startable': (all) => [...new Set(all.flat())],
   'runs.overview': (all) => firstOfEach('pipeline', all.flat()),

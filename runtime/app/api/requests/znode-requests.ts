@@ -1,30 +1,27 @@
-/**
- * Requests of the web page about znodes, present and past, and its changes to them. Long answers come in pages, because a znode may
- * have a hundred thousand children.
- */
+/** What the web page reads of znodes, present and past. Long answers come in pages, because a znode may have a hundred thousand children. */
 
 import { lineOf, parseContender } from '../../../../core/client/recipes/contender.ts';
 import { holdersIn } from '../../../../core/client/recipes/lock-rule.ts';
 import { hasSpentNumber } from '../../../../core/client/recipes/sequence.ts';
 import type { Acl } from '../../../../core/ensemble/index.ts';
 import { isOutcome } from '../../../../core/kit/errors.ts';
-import { type Field, flag, list, number, oneOf, optional, text, textLike } from '../../../../core/kit/fields.ts';
+import { number, optional, text } from '../../../../core/kit/fields.ts';
 import { baseName } from '../../../../core/kit/path.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { childOf } from '../../../client/requests/path.ts';
 import type { PastView } from '../../../client/watches/past.ts';
-import type { ValueWriter } from '../../../events/shared/values/value-writer.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { count } from '../../calls/operations/param-fields.ts';
 import { shownZnodeData } from '../../config/live/old-history.ts';
-import { JSON_SHAPES, type JsonObject, readPermissions } from './json-shapes.ts';
+import { JSON_SHAPES, type JsonObject } from './json-shapes.ts';
 
 const PAGE_MAX = 500;
 /** The largest frame that any configuration allows. */
 const FRAME_BYTES_MAX = 64 << 20;
 /** The page shows this much of a znode's data. All of it can be downloaded. */
 const SHOWN_BYTES = 64 << 10;
+const VALUES_PER_PAGE = 10;
 const CHANGES_MAX = 1000;
 const MATCHES_MAX = 1000;
 /** The maximum number of requests in flight during a search. */
@@ -34,36 +31,9 @@ type SearchPiece =
   | { readonly type: 'match'; readonly path: string }
   | { readonly type: 'end'; readonly examined: number; readonly isWhole: boolean };
 
-const aclEntry: Field<Acl> = {
-  expected: 'a scheme, an id and perms, letters out of cdrwa',
-  schema: () => ({
-    type: 'object',
-    properties: {
-      scheme: { type: 'string' },
-      id: { type: 'string' },
-      perms: { type: 'string', pattern: '^[cdrwa]+$' },
-    },
-    required: ['scheme', 'id', 'perms'],
-  }),
-  read(value, place, issues) {
-    const { scheme, id, perms }: Partial<Record<string, unknown>> =
-      typeof value === 'object' && value !== null ? { ...value } : {};
-    const bits = typeof perms === 'string' ? readPermissions(perms) : null;
-    if (typeof scheme === 'string' && typeof id === 'string' && bits !== null) return { scheme, id, perms: bits };
-    issues.push({ message: `expected ${aclEntry.expected}, found ${JSON.stringify(value)}`, path: place });
-    return undefined;
-  },
-};
-
 const path = text();
 /** Milliseconds since 1970. Default: now. */
 const pastZxid = optional(count());
-const version = number({ min: -1, max: 2 ** 31 - 1, whole: true });
-const DATA = {
-  /** Text, or base64 if `encoding` says so. null: no data. */
-  data: optional(textLike({ expected: 'a string', pattern: /^/ })),
-  encoding: oneOf(['utf8', 'base64'], 'utf8'),
-};
 
 export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
   'znodes.children': answered(
@@ -78,25 +48,8 @@ export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
     (listing, { host }) => listChildren(host, listing),
   ),
   'znodes.read': answered('read', { path, at: pastZxid }, (place, { host }) => readZnode(host, place)),
-  'znodes.create': answered(
-    'change',
-    { path, ...DATA, mode: oneOf(['persistent', 'persistentSequential', 'container'], 'persistent') },
-    async ({ path: wanted, mode, ...data }, { host }) => ({
-      path: await clientOf(host).create(wanted, bytesOf(data), { mode }),
-    }),
-  ),
-  'znodes.write': answered(
-    'change',
-    { path, ...DATA, version },
-    async ({ path: written, version: seen, ...data }, { host }) =>
-      JSON_SHAPES.stat(await (await writerOf(host)).setData(written, bytesOf(data), { version: seen })),
-  ),
-  'znodes.acl': answered('change', { path, acl: list(aclEntry), version }, async (params, { host }) =>
-    JSON_SHAPES.stat(await clientOf(host).setAcl(params.path, params.acl, { version: params.version })),
-  ),
-  'znodes.delete': answered('change', { path, version, recursive: flag(false) }, (deletion, { host }) =>
-    deleteZnode(host, deletion),
-  ),
+  /** Its values, the newest first. `before` is the `next` of an earlier response. */
+  'znodes.values': answered('read', { path, before: optional(count()) }, (page, { host }) => listValues(host, page)),
   'znodes.search': streamed('read', { path, text: text() }, (search, { host, signal }) =>
     searchNames(clientOf(host), search, signal),
   ),
@@ -123,18 +76,12 @@ export async function znodeBytes(host: Runtime, path: string): Promise<Buffer> {
 /** All requests of the page share one session per runtime, which is closed with the runtime. */
 const clients = new WeakMap<Runtime, ObservableClient>();
 
-function clientOf(host: Runtime): ObservableClient {
+export function clientOf(host: Runtime): ObservableClient {
   const known = clients.get(host);
   if (known !== undefined && known.state !== 'lost') return known;
   const client = host.client({ frameBytesMax: FRAME_BYTES_MAX });
   clients.set(host, client);
   return client;
-}
-
-async function writerOf(host: Runtime): Promise<ValueWriter> {
-  const { ValueWriter } = await import('../../../events/shared/values/value-writer.ts');
-  const { log } = await host.znodeHost();
-  return new ValueWriter(clientOf(host), { warn: (line) => log.warn(line) });
 }
 
 interface ZnodeAtTime {
@@ -195,12 +142,20 @@ async function statOf(host: Runtime, path: string): Promise<JsonObject | null> {
 async function readZnode(host: Runtime, { path, at }: ZnodeAtTime): Promise<JsonObject> {
   const { data, stat } = await viewOf(host, at).getData(path);
   const acl = at === null ? await readableAcl(clientOf(host), path) : null;
+  const invalid = at === null ? await (await host.znodeHost()).invalid() : [];
   return {
     path,
     stat: JSON_SHAPES.stat(stat),
+    ...shownData(path, data),
+    acl: acl === null ? null : JSON_SHAPES.acl(acl),
+    problem: invalid.find((one) => one.path === path)?.problem,
+  };
+}
+
+function shownData(path: string, data: Buffer | null): JsonObject {
+  return {
     ...JSON_SHAPES.data(data === null ? null : startOf(shownZnodeData(path, data))),
     isCut: (data?.length ?? 0) > SHOWN_BYTES,
-    acl: acl === null ? null : JSON_SHAPES.acl(acl),
   };
 }
 
@@ -222,17 +177,25 @@ async function readableAcl(client: ObservableClient, path: string): Promise<read
   }
 }
 
-interface Deletion {
-  readonly path: string;
-  readonly version: number;
-  readonly recursive: boolean;
-}
-
-async function deleteZnode(host: Runtime, { path, version, recursive }: Deletion): Promise<JsonObject> {
-  const writer = await writerOf(host);
-  if (recursive) return { path, deleted: await writer.deleteSubtree(path) };
-  await writer.delete(path, { version });
-  return { path, deleted: 1 };
+/** Each value's `mzxid` leads to the value before it. The list ends where the znode was created, or where the history does. */
+async function listValues(
+  host: Runtime,
+  { path, before }: { path: string; before: number | null },
+): Promise<JsonObject> {
+  const client = clientOf(host);
+  const values: JsonObject[] = [];
+  let next = before;
+  try {
+    do {
+      const { data, stat } = await (next === null ? client : client.at(next - 1)).getData(path);
+      values.push({ zxid: stat.mzxid, stat: JSON_SHAPES.stat(stat), ...shownData(path, data) });
+      next = stat.mzxid === stat.czxid ? null : stat.mzxid;
+    } while (next !== null && values.length < VALUES_PER_PAGE);
+  } catch (error) {
+    if (!isOutcome(error, 'COMPACTED', 'UNIMPLEMENTED')) throw error;
+    return { values, next: null, isWhole: false };
+  }
+  return { values, next, isWhole: true };
 }
 
 /** Searches the names below a path for the text, level by level. */
@@ -268,14 +231,4 @@ async function childrenOf(client: ObservableClient, path: string): Promise<reado
     if (isOutcome(error, 'NO_NODE', 'NO_AUTH')) return [];
     throw error;
   }
-}
-
-function bytesOf({
-  data,
-  encoding,
-}: {
-  readonly data: string | null;
-  readonly encoding: BufferEncoding;
-}): Buffer | null {
-  return data === null ? null : Buffer.from(data, encoding);
 }

@@ -7,6 +7,7 @@ import { decodeData, encodeValue, pathOf, type ZnodeDefinition } from '../../../
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
+import { noteDefinition } from '../../../events/shared/values/known-schemas.ts';
 import { describeInvalid, stringOf, ZnodeValues } from '../../../events/shared/znode-values.ts';
 import { map, Observable } from '../../../kit/rxjs.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
@@ -70,6 +71,7 @@ export class AppZnodes {
 
   set(znode: string | ZnodeDefinition, given: unknown): Promise<unknown> {
     const path = pathOf(znode);
+    if (typeof znode !== 'string') noteDefinition(znode);
     if (typeof given === 'function')
       return this.#inOrder(path, (onStored) => this.#update(znode, (now) => given(now), onStored));
     return this.#inOrder(path, async (onStored) => {

@@ -76,6 +76,8 @@ export abstract class CoordinatedOperations extends Operations {
    * is logged, shown in `status`, and skipped. It continues through takeovers, restarts and lost sessions, and completes at a stop. A
    * subscriber that throws is logged, and gets the later values. With a path, it emits the znode's data and Stat.
    *
+   * If a function in your `pipe` throws and you have no error callback, it subscribes again each second.
+   *
    * @example
    * const seen = [];
    * topology.watch('/flags/banner').subscribe(({ data }) => seen.push(data?.toString()));

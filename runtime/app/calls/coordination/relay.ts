@@ -145,7 +145,7 @@ function* greet(login: Login, { write, pass, onSession }: GreetingParts): Genera
 
 function* logIn({ sasl, credentials = [] }: Login, write: GreetingParts['write']): Generator<void, void, Uint8Array> {
   const saslLogin = sasl === undefined ? null : new SaslLogin(sasl);
-  for (let frame = saslLogin?.begin() ?? null; frame !== null && saslLogin !== null; ) {
+  for (let frame = saslLogin?.begin() ?? null; frame !== null && saslLogin !== null;) {
     write(frame);
     const reader = readerOf(yield);
     frame = saslLogin.onReply(errorOfReply(reader), reader);

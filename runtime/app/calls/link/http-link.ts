@@ -145,7 +145,8 @@ export interface DirectCalls {
 interface PageRequest {
   readonly method: string;
   readonly path: string;
-  readonly accept: string;
+  /** Those of the browser's headers that the API reads. */
+  readonly passed: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
   readonly signal: AbortSignal;
 }
@@ -321,12 +322,12 @@ export class HttpLink {
     }
   }
 
-  async #forwardOnce({ accept, body, path, ...options }: PageRequest): Promise<http.IncomingMessage> {
+  async #forwardOnce({ passed, body, path, ...options }: PageRequest): Promise<http.IncomingMessage> {
     const { url, owner } = this.#options;
     // Without a body, the head is already the whole request.
     const expects = this.isJoined && body.length > 0;
     const headers = {
-      accept,
+      ...passed,
       'content-type': 'application/json',
       'content-length': body.length,
       [JOIN_HEADER]: JOIN_PROTOCOL,

@@ -12,7 +12,7 @@ export interface HistoryOptions {
   readonly from?: Date | string | number | undefined;
   /** Only windows that start before this time. */
   readonly to?: Date | string | number | undefined;
-  /** The IANA time zone of a `from` or `to` that is a string without a zone, such as `2027-05-01`. Default: UTC. */
+  /** The IANA time zone of a `from` or `to` that is a string without a zone, such as `2027-05-01`. Default: that of the table's `days` or `months`, or else UTC. */
   readonly timezone?: string | undefined;
   /** Default: all. */
   readonly limit?: number | undefined;
@@ -30,17 +30,17 @@ export function boundsOf({ timezone, ...times }: GivenBounds): Bounds<HistoryBou
     const time = times[option];
     if (time === undefined) return undefined;
     const timeMs = advanceMsOf(time, option);
-    if (typeof time !== 'string' || !lacksZone(time)) return { text: isoTime(timeMs), withoutZone: null };
-    if (localTime === null) return { text: isoTime(timeMs), withoutZone: time };
-    return { text: isoTime(firstMomentAt(timeMs, localTime)), withoutZone: null };
+    if (typeof time !== 'string' || !lacksZone(time)) return { text: isoTime(timeMs), hasZone: true };
+    if (localTime === null) return { text: time, hasZone: false };
+    return { text: isoTime(firstMomentAt(timeMs, localTime)), hasZone: true };
   };
   return { from: boundOf('from'), to: boundOf('to') };
 }
 
-/** For a request. The zone is already applied, and a date without one stays as it is, so that its reader can warn. @throws TypeError */
+/** For a request. The zone is already applied, and a date without one stays as it is, because only its reader knows the table's. @throws TypeError */
 export function boundsToSend(given: GivenBounds): Bounds<string> {
   const { from, to } = boundsOf(given);
-  return { from: from?.withoutZone ?? from?.text, to: to?.withoutZone ?? to?.text };
+  return { from: from?.text, to: to?.text };
 }
 
 function clockOf(timezone: unknown): (timeMs: number) => number {

@@ -4,6 +4,7 @@ import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { Fields, ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { EventLog } from '../../../events/topics.ts';
 import type { FeedBatch, FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { AbsentRuns } from '../../services/catalog/absent-runs.ts';
@@ -21,6 +22,10 @@ export interface OperationHost {
   readonly workers?: Workers | null;
   /** Present with `backup.acknowledge`. */
   readonly untilBackedUp?: (() => Promise<void>) | undefined;
+  /** @internal A test's pipelines have none. */
+  readonly hasEventLog?: boolean;
+  /** @internal */
+  eventLog?(): Promise<EventLog>;
   status(): Promise<RuntimeStatus>;
   /** It loads with the first call. */
   znodeHost(): Promise<ZnodeHost>;

@@ -52,6 +52,16 @@ export const place: Field<StartPosition> = {
   },
 };
 
+export const orderBy: Field<string | true> = {
+  expected: 'the name of a field, or true',
+  schema: () => ({ anyOf: [{ type: 'string' }, { enum: [true] }] }),
+  read(value, path, issues) {
+    if (value === true || typeof value === 'string') return value;
+    issues.push({ message: `expected ${orderBy.expected}, found ${JSON.stringify(value)}`, path });
+    return undefined;
+  },
+};
+
 export const partition: Field<number | null> = optional(number({ min: 0, max: 65_535, whole: true }));
 
 const words = {

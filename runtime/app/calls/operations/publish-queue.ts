@@ -12,6 +12,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { dataTextOf } from '../../../../core/events/envelope/text-data.ts';
+import { REQUEST_TIMEOUT_MS, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import type { TopicRef } from '../../../../core/hooks/topic-definition.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { largeBytesOf } from '../../../../core/kit/large-bytes.ts';
@@ -19,6 +20,7 @@ import { HIGH_USE, type WorkAccount } from '../../../../core/kit/memory-budget.t
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import { memoryUse, threadBudget } from '../../../kit/thread-memory.ts';
+import { requestAfterWait } from './start-wait.ts';
 
 const BYTES = { call: 8 << 10, event: 1 << 10 } as const;
 /** How many copies of its data a call has on its way. */
@@ -104,13 +106,19 @@ export class PublishQueue {
     });
   }
 
-  /** Sends the publishes that wait only for a turn, so that a request does not overtake them. */
-  flush(topic: TopicRef): void {
-    const line = this.#lines.get(nameOf(topic));
-    if (line === undefined) return;
-    line.pieceRoom = Infinity;
-    this.#continue(line);
-    line.pieceRoom = this.#pieceBytes;
+  /** Keeps a request behind the publishes that wait for its topic. Its timeout and its signal count meanwhile. */
+  request<Event, Reply>(
+    ref: TopicRef,
+    event: Event,
+    options: RequestOptions,
+    send: (event: Event, options: RequestOptions) => Promise<Reply>,
+  ): Promise<Reply> {
+    const topic = nameOf(ref);
+    if (!this.#lines.get(topic)?.waiting.size) return send(event, options);
+    const copy = copyGiven(event);
+    const limited = { ...options, timeoutMs: options.timeoutMs ?? REQUEST_TIMEOUT_MS };
+    const delay = `earlier publishes to topic ${topic} were not sent`;
+    return requestAfterWait(limited, delay, (started) => this.after(async () => await send(copy, started()), topic));
   }
 
   /** Keeps another call in order: it is made once the publishes that wait now are on their way. @param topic  default: all */

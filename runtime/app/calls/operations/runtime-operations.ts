@@ -29,6 +29,7 @@ import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../../../core/events/state/set-state.ts';
+import type { FieldPath } from '../../../../core/events/state/state-order.ts';
 import {
   type CountOptions,
   checkString,
@@ -38,7 +39,7 @@ import {
 import type { StateUpdate, StateUpdatesOptions } from '../../../../core/events/state/state-updates.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { type HistoryRef, type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
-import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
+import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
 import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -51,6 +52,7 @@ import type { MapIndex, PauseOptions } from '../../../pipelines/lifecycle/pauses
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import { boundsToSend, type HistoryOptions } from './history-options.ts';
+import { type ReadOptions, readTopic, selectionOf, type TopicCalls } from './read-topic.ts';
 import { stateUpdatesOf } from './state-updates.ts';
 import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from './table.ts';
@@ -62,6 +64,7 @@ export interface RuntimeOperations
     | `peek${string}`
     | 'states$'
     | 'historyOf'
+    | 'read'
     | 'reprocess'
     | 'backfill'
     | 'advanceTime'
@@ -83,7 +86,12 @@ export abstract class Operations {
   /** @internal */
   protected abstract observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;
 
-  /** Publishes one or more events, and resolves once the topic has accepted them. */
+  /**
+   * Publishes one or more events, and resolves once the topic has accepted them.
+   *
+   * It copies the data during the call, so you may change your objects at once. While the disk is full, it rejects with
+   * a `PublishRefusedError` that lists the events to send again.
+   */
   abstract publish<Topic extends TopicRef>(
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
@@ -170,6 +178,9 @@ export abstract class Operations {
   /**
    * Cancels a key's events that were stored before this call, or only those with an `id`. A running one has its signal
    * aborted and its result discarded, and the others never start. Timers are not affected. Resolves once that is durable.
+   *
+   * For an event without a key, pass `{ key: null, id }`. A cancelled event makes no dead letter. A running batch still
+   * finishes with all its events, and another process may finish an event before it learns of the cancel.
    * @returns how many events the pipeline held. Those that it has not read yet are cancelled too, but not counted.
    * @throws RangeError for an unknown pipeline
    *
@@ -190,6 +201,8 @@ export abstract class Operations {
   /**
    * Resolves once the pipeline has handled the events that were stored before this call. It does not wait for tasks, nor for events
    * that are delayed, parked or in a long backoff, nor for those of their keys that wait behind them.
+   *
+   * With tenants or priorities, it waits through long backoffs too. A handler must not await it for its own pipeline.
    * @returns the offset at which each partition ended
    * @throws RangeError for an unknown pipeline, or a paused one with events left
    *
@@ -409,6 +422,9 @@ export abstract class Operations {
   /**
    * Emits what a key's tasks `write`, once it is committed, until you unsubscribe. Cold. Continues across reloads, and completes when the
    * pipeline is removed or closed. A remote one reconnects instead, without a gap or a duplicate.
+   *
+   * A task that writes nothing may have no `end` chunk, so don't wait for one. A slow reader holds up nobody, and
+   * catches up from the store.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
    *
    * @example
@@ -444,6 +460,8 @@ export abstract class Operations {
   /**
    * Responds to a browser's `EventSource` with a key's stream: one server-sent event for each chunk, as JSON. It continues after the
    * request's `Last-Event-ID`, or else its query parameter `after`. Check first that the user may read this key.
+   *
+   * It sends a comment every 15 seconds, so that proxies keep the connection.
    * @throws RangeError like `stream`. An app or a remote runtime logs it instead, and ends the response with an `error` event
    *
    * @example
@@ -470,8 +488,8 @@ export abstract class Operations {
   }
 
   /**
-   * Lists a pipeline's keys with their committed state, timers and labels, in key order. It reads one page at a time, so it is not
-   * a snapshot: a key that changes meanwhile appears with either state.
+   * Lists a pipeline's keys with their committed state, timers and labels, by key or by `orderBy`. It reads one page at a time, so it is not
+   * a snapshot: a key that changes meanwhile appears with either state. With `orderBy`, such a key may move to another page.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
    *
    * @example
@@ -484,12 +502,41 @@ export abstract class Operations {
    * keys; // → ['ada']
    * await idle.close();
    */
-  states<State = unknown>(pipeline: PipelineRef<State>, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
-    checkOptionNames('states', options, ['prefix', 'after', 'limit', 'where', 'raw', 'query']);
+  states<State = unknown>(
+    pipeline: PipelineRef<State>,
+    options: StatesOptions<NoInfer<FieldPath<State>>> = {},
+  ): AsyncIterable<KeyEntry<State>> {
+    checkOptionNames('states', options, ['prefix', 'after', 'limit', 'where', 'raw', 'query', 'orderBy', 'reverse']);
     return listStates(
       (request) => this.perform('states', { pipeline: pipelineName(pipeline), ...request }),
       copyData(options, 'shared'),
     );
+  }
+
+  /**
+   * Reads the events that a topic has stored, up to its end when you begin. It joins no group, and keeps each partition's order. There is
+   * no index, so it reads the whole topic, however little the options select.
+   * @throws RangeError for a topic that is unknown or in memory; EventDataError for an event that the topic's definition refuses
+   *
+   * @example
+   * const meters = await testTopology({ propagator: 'log', topics: { readings: {} } });
+   * await meters.publish('readings', [
+   *   { type: 'reading', time: '2023-05-01T10:00:00Z', data: 7 },
+   *   { type: 'reading', time: '2023-05-02T10:00:00Z', data: 9 },
+   * ]);
+   * const found = [];
+   * for await (const { data } of meters.read('readings', { from: '2023-05-02' })) found.push(data);
+   * found; // → [9]
+   * await meters.close();
+   */
+  read<Topic extends TopicRef>(topic: Topic, options: ReadOptions = {}): AsyncIterable<EventOf<Topic>> {
+    checkOptionNames('read', options, ['from', 'to', 'key']);
+    const calls: TopicCalls = {
+      extent: (name) => this.perform('extentOf', { topic: name }),
+      page: (request) => this.perform('read', request),
+    };
+    // The events are what the schema of this same definition has returned.
+    return readTopic(calls, topic, selectionOf(options)) as AsyncIterable<EventOf<Topic>>;
   }
 
   /**
@@ -556,6 +603,9 @@ export abstract class Operations {
   /**
    * Changes a key's state, timers, entries or labels, as a handler's result would, and resolves after the commit. It runs in the key's order,
    * but passes events that are parked or wait for a retry.
+   *
+   * It also overtakes events that are still unread. After 30 seconds, it rejects with the reason `timeout`, and the
+   * change may still apply. `ifState: null` means that the key must have no state.
    * @throws RequestError with `conflict` if the state differs from `ifState`, or with `failed` if the change is invalid or
    * does not match the schema; RangeError for a pipeline that is unknown, paused or has no state
    *
@@ -591,9 +641,9 @@ export abstract class Operations {
   }
 
   /**
-   * @internal For a handle's `cancel` and `retry` of a selection. It stores one decision, and resolves once the runs have handled it.
+   * @internal For a handle's `cancel` and `retry` of a selection. It stores one decision, and resolves once all reads agree with it.
    * A repeat with the same `id` only waits for that.
-   * @returns how many runs have acted
+   * @returns on how many runs it acts
    *
    * @example
    * import { defineJob, runsOf } from 'threadkeeper/workflow';
@@ -682,10 +732,10 @@ export abstract class Operations {
   }
 
   /**
-   * Computes a table of a definition again from its stored inputs, while the definition runs on. Call it after a deploy has added the
+   * Computes a table of a stream again from its stored inputs, while the stream runs on. Call it after a deploy has added the
    * table or corrected its rule, or after an import. Reads give the old values until it switches, and the new ones once it resolves.
    * It emits nothing. Tables that share a step with state are computed together.
-   * @param kept  a table, or a definition for all its tables
+   * @param kept  a table, or a stream for all its tables
    * @throws RangeError with the cause and the way out, if it could not compute a value again; Error if something ends it
    *
    * @example

@@ -1,4 +1,4 @@
-/** Makes a request's `timeoutMs` and signal count while its app starts, which may take forever behind a frozen owner. */
+/** Makes a request's `timeoutMs` and signal count before it is sent. Its app may take forever to start, behind a frozen owner. */
 
 import { checkTimeout, RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
@@ -6,9 +6,13 @@ import { monotonicMs } from '../../../kit/clock.ts';
 /** A shorter wait leaves the timeout as it is, so that errors name the caller's own number. */
 const NEGLIGIBLE_MS = 50;
 
-/** @param send  calls `started` once the app runs. That returns the options with the time that is left, or throws if the caller has left */
-export function requestAfterStart<Reply>(
+/**
+ * @param delay  begins the message of a timeout, as in `the app did not start`
+ * @param send  calls `started` once the wait is over. That returns the options with the time that is left, or throws if the caller has left
+ */
+export function requestAfterWait<Reply>(
   options: RequestOptions,
+  delay: string,
   send: (started: () => RequestOptions) => Promise<Reply>,
 ): Promise<Reply> {
   return new Promise((resolve, reject) => {
@@ -28,7 +32,7 @@ export function requestAfterStart<Reply>(
     };
     const onAbort = (): void => leave(signal?.reason);
     const onTimeout = (): void =>
-      leave(new RequestError('timeout', `the app did not start within ${timeoutMs} ms; the request was not sent`));
+      leave(new RequestError('timeout', `${delay} within ${timeoutMs} ms; the request was not sent`));
     const timer = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs);
     signal?.addEventListener('abort', onAbort);
     send(() => {

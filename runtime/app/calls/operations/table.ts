@@ -46,7 +46,8 @@ import {
   type Workers,
   wait,
 } from './operation.ts';
-import { eventInit, given, letterFilter, letterLimit, maybe, place } from './param-fields.ts';
+import { count, eventInit, given, letterFilter, letterLimit, maybe, orderBy, place } from './param-fields.ts';
+import { PAGE_EVENTS_MAX } from './read-topic.ts';
 
 const pipeline = text();
 const key = text();
@@ -217,13 +218,45 @@ const operations = {
   ),
 
   states: read(
-    { pipeline, ...page, where: maybe(json()), raw: maybe(flag(false)), query },
-    ({ pipeline, where, query, ...range }, host) => {
+    {
+      pipeline,
+      ...page,
+      where: maybe(json()),
+      raw: maybe(flag(false)),
+      query,
+      orderBy: maybe(orderBy),
+      reverse: maybe(flag(false)),
+    },
+    async ({ pipeline, where, query, ...range }, host, signal) => {
+      const { keys } = host.pipelines;
       const request = { ...range, where: parseLabelFilter(where ?? {}) };
-      if (query !== undefined) return peeksOf(pipeline, host).page(request, query);
-      return host.pipelines.keys.tableOf(pipeline).entries(request);
+      // It shows the records themselves. An export of a cancelled job that is not swept yet would run it.
+      if (query === undefined) await keys.untilSwept(pipeline);
+      if (range.orderBy !== undefined) return await keys.sortedStates(pipeline, { ...request, query }, signal);
+      if (query !== undefined) return await peeksOf(pipeline, host).page(request, query);
+      return await keys.tableOf(pipeline).entries(request);
     },
     { isPolled: true },
+  ),
+
+  /** Where each partition ends now. */
+  extentOf: read({ topic: text() }, async ({ topic }, host, signal) =>
+    (await import('./topic-pages.ts')).extentOf(topic, host, signal),
+  ),
+
+  /** One page of a partition. */
+  read: read(
+    {
+      topic: text(),
+      partition: count(0),
+      offset: count(0),
+      end: count(),
+      fromMs: maybe(eventTime),
+      toMs: maybe(eventTime),
+      key: maybe(key),
+      limit: number({ min: 1, max: PAGE_EVENTS_MAX, whole: true, otherwise: 100 }),
+    },
+    async (request, host, signal) => (await import('./topic-pages.ts')).eventPageOf(request, host, signal),
   ),
 
   peekRuns: read(
@@ -521,7 +554,7 @@ function catchUp(pipeline: string, host: OperationHost, reach: Reach, signal?: A
   return host.pipelines.keys.catchUp(pipeline, { reach, others, signal });
 }
 
-/** It also waits for a reprocess that counts late events. */
+/** It also waits for a reprocess that counts late events, and for the backfill of an added table. */
 export async function untilCaughtUp(
   name: string,
   host: OperationHost,
@@ -530,6 +563,11 @@ export async function untilCaughtUp(
 ): Promise<Offsets> {
   await host.pipelines.maintenance.time.untilCounted(name, signal);
   const ends = await catchUp(name, host, reach, signal);
+  const { added } = host.pipelines.maintenance.backfills;
+  if (reach === 'finished' && added.mayBeDue(name)) {
+    await added.untilFilled(name, signal);
+    await host.allProcesses?.untilOthersFilled(name, signal);
+  }
   await host.pipelines.keys.untilKept(name, signal);
   return ends;
 }

@@ -38,7 +38,7 @@ import type { EventsOptions } from '../../services/observers/typed-events.ts';
 import { CoordinatedOperations } from '../coordination/coordinated-operations.ts';
 import type { Coordinator } from '../coordination/coordinator.ts';
 import { type AppPageOptions, checkPageOptions } from '../operations/page-options.ts';
-import { requestAfterStart } from '../operations/start-wait.ts';
+import { requestAfterWait } from '../operations/start-wait.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from '../operations/table.ts';
 import { AppGate } from './app-gate.ts';
 
@@ -46,7 +46,7 @@ type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
 /** Beside `close`, these are only for `runsOf`. */
 type HiddenCall = 'close' | `peek${string}` | 'pauseAbsent' | 'removeRuns' | `commandRun${string}`;
 /** Every app has these, but a user's fake need not. */
-type OptionalCall = 'advanceTime' | 'historyOf' | 'backfill';
+type OptionalCall = 'advanceTime' | 'historyOf' | 'backfill' | 'read';
 
 // `core` cannot import these types, so it declares the interface without members.
 declare module '../../../../core/hooks/define.ts' {
@@ -110,7 +110,8 @@ class AppOfPlugin extends CoordinatedOperations {
     const kept = this.#kept(event);
     const send = (started: () => RequestOptions) =>
       this.#gate.call(() => this.#target.topics.request(topic, kept, started()));
-    return await (this.#gate.holdsCalls ? requestAfterStart({ ...options }, send) : send(() => options));
+    if (!this.#gate.holdsCalls) return await send(() => options);
+    return await requestAfterWait({ ...options }, 'the app did not start', send);
   }
 
   /** Like `Runtime.events`. */

@@ -14,7 +14,8 @@ import type { PublishCall, Transport } from '../operations/transport.ts';
 
 /** For every role, and below the server's `BODY_BYTES_MAX`. An event of 16 MiB fits, also with the Kafka record that it carries. */
 const CALL_BYTES_MAX = 39 << 20;
-const BATCH_BYTES_MAX = 1 << 20;
+/** The callers of one batch continue in one turn of the event loop (E374). */
+const BATCH_MAX = { bytes: 1 << 20, calls: 512 };
 
 type Encoded = Pick<PublishCall, 'json' | 'text' | 'records' | 'count' | 'bytes'>;
 
@@ -78,9 +79,9 @@ export class PublishBatches {
 
 function batchSizeOf(waiting: readonly PublishCall[]): number {
   let total = 0;
-  const over = waiting.findIndex(({ bytes }) => {
+  const over = waiting.findIndex(({ bytes }, at) => {
     total += bytes;
-    return total > BATCH_BYTES_MAX;
+    return total > BATCH_MAX.bytes || at === BATCH_MAX.calls;
   });
   return over < 0 ? waiting.length : Math.max(1, over);
 }

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { copyData, copyGiven } from '../../../../core/events/envelope/data-copy.ts';
-import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, type EventInit, takesFilledTime } from '../../../../core/events/envelope/envelope.ts';
 import { refuseLosses } from '../../../../core/events/envelope/json-change.ts';
 import { recordJsonOf, withRecordsJson } from '../../../../core/events/envelope/record-json.ts';
 import { keepingText } from '../../../../core/events/envelope/text-data.ts';
@@ -123,6 +123,20 @@ export function linkTo(
 /**
  * A runtime in another process, as `connectRuntime` returns it. Every call can throw RuntimeConnectionError, whose `applied` says
  * whether it may have taken effect.
+ *
+ * While that process restarts, calls wait for up to `connectTimeoutMs`:
+ * - Reads, `pause`, `resume`, `erase` and requests with `onDuplicate: 'reply'` are sent again.
+ * - Other requests and `publish` finish at a stop. At a crash, they reject with `applied: 'unknown'`.
+ * - `events` resumes without a gap or a duplicate, except on a `memory` topic. `stateOf$`, `states$` and `watch` emit what has
+ *   changed.
+ * - `consume` and `consumer` repeat nothing at a stop. After a crash, they get uncommitted events again.
+ * - Locks, elections, groups and clients keep their session.
+ *
+ * Publishes to one topic keep their order. A page with `readOnly` allows only reads and `events`. For an unknown topic, `events`
+ * emits an error instead of throwing.
+ *
+ * If the process is unreachable for a request's whole `timeoutMs`, `applied` is `'no'`. If a request is sent again and then
+ * refused, it is `'unknown'`, and the `cause` is the refusal.
  */
 export class RemoteRuntime extends CoordinatedOperations {
   /** @internal */
@@ -211,11 +225,18 @@ export class RemoteRuntime extends CoordinatedOperations {
     given: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
     checkCall('request', given);
+    return await this.#publishes.request(topic, event, given, (ready, limits) => this.#request(topic, ready, limits));
+  }
+
+  async #request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    given: RequestOptions,
+  ): Promise<ReplyOf<Topic>> {
     const { signal, ...options } = given;
     const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
     checkTimeout(timeoutMs);
     const limits = { calledMs: monotonicMs(), timeoutMs, signal, after: this.#subscribed };
-    this.#publishes.flush(topic);
     const checked = await writeEvent(topic, copyGiven(event));
     const [written = checked] = this.#traced([checked]);
     refuseLosses([written]);
@@ -440,6 +461,10 @@ export class RemoteRuntime extends CoordinatedOperations {
 /** Gives each event its id and time. If the owner dies, the next one can then tell which events of a repeat are stored already. */
 function identified(events: readonly EventInit[]): readonly EventInit[] {
   const now = isoTime(wallMs());
-  const identify = (event: EventInit) => merged(event, { id: event?.id ?? randomUUID(), time: event?.time ?? now });
+  const identify = (event: EventInit) => {
+    const id = event?.id ?? randomUUID();
+    if (event?.time != null) return merged(event, { id });
+    return merged(event, takesFilledTime(event ?? {}) ? { id, time: now, filledtime: now } : { id, time: now });
+  };
   return events.map((event) => keepingText(event, identify));
 }

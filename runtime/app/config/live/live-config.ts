@@ -21,6 +21,7 @@ import type { Plan } from '../../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../../core/events/plan/redaction.ts';
 import { asError, ConfigError } from '../../../../core/kit/errors.ts';
 import { checkOptionNames } from '../../../../core/kit/option-names.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import { wallMs } from '../../../kit/clock.ts';
@@ -378,7 +379,22 @@ export class LiveConfig {
   async #planOf(wanted: CandidateConfig): Promise<ConfigPlan> {
     const { entry } = await this.#history.applied();
     const plan = await this.#compare(wanted);
-    return { ...plan, number: entry?.number ?? 0, origin: wanted.origin };
+    const isDropped = plan.steps.length > 0 && (await this.#isDroppedByRestart(wanted));
+    const source = this.#adjust === undefined ? (this.file ?? 'its program') : 'its code';
+    const dropped = `the next restart drops this change, because the process starts from ${source}: make it there too`;
+    return {
+      ...plan,
+      ...(isDropped && { warnings: [...(plan.warnings ?? []), dropped] }),
+      number: entry?.number ?? 0,
+      origin: wanted.origin,
+    };
+  }
+
+  /** Only processes that share a configuration start with the one that was applied last. */
+  async #isDroppedByRestart({ sections, origin }: CandidateConfig): Promise<boolean> {
+    if (this.#options.isShared || origin === this.file) return false;
+    const start = (this.file === null ? null : await this.#load({}).catch(() => null)) ?? this.#options.loaded;
+    return entryOf(sections, this.#secrets).digest !== entryOf(start.sections, this.#secrets).digest;
   }
 
   async #apply(wanted: CandidateConfig, last: Applied, applying: Applying): Promise<AppliedConfig> {
@@ -458,14 +474,20 @@ export class LiveConfig {
   async #wantedBy(entry: ConfigEntry, others: readonly ConfigSections[] = []): Promise<CandidateConfig> {
     const origin = `configuration ${entry.number}`;
     const content = sectionsOf(entry, this.#sections, [...others, ...this.#earlier]);
-    const { sections, config } = await this.#complete(content, origin);
-    // Entries do not contain settings of the ensemble, so those stay as they are.
-    return { sections, config: { ...config, ensemble: this.#options.pipelines.config.ensemble }, origin };
+    return this.#withRunningEnsemble(await this.#complete(content, origin));
+  }
+
+  /** For an entry or content without settings of the ensemble: those stay as they are. */
+  #withRunningEnsemble(wanted: CandidateConfig): CandidateConfig {
+    return { ...wanted, config: { ...wanted.config, ensemble: this.#options.pipelines.config.ensemble } };
   }
 
   async #load({ file, content }: ConfigSource): Promise<CandidateConfig> {
     const { loaded, start, pipelines, log } = this.#options;
-    if (content !== undefined) return await this.#complete(content, 'the program');
+    if (content !== undefined) {
+      const wanted = await this.#complete(content, 'the program');
+      return propertiesOf(content).ensemble === undefined ? this.#withRunningEnsemble(wanted) : wanted;
+    }
     const path = file === undefined ? loaded.file : resolve(start.cwd, file);
     if (path === null) throw new Error('the process was started without a configuration file: name one');
     if (kindOfFile(path) === 'zoo.cfg')

@@ -171,7 +171,7 @@ export class BackupRun {
     const same = await sameUpTo(from, piece, { start, end });
     await piece.truncate(same - start);
     this.#advance({ found: same - start });
-    for (let at = same; at < end; ) {
+    for (let at = same; at < end;) {
       this.#checkRunning();
       const chunk = await readChunk(from, at, end);
       if (chunk.length === 0) throw new BackupError('a file was shortened while it was copied: run the backup again');
@@ -251,7 +251,7 @@ interface Range {
 
 /** Compares a range with a copy of it, in chunks. @returns a position in the source up to which they are the same */
 async function sameUpTo(source: FileHandle, copy: FileHandle, { start, end }: Range): Promise<number> {
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const copied = await readChunk(copy, at - start, end - start);
     if (copied.length === 0 || !copied.equals(await readChunk(source, at, at + copied.length))) return at;
     at += copied.length;

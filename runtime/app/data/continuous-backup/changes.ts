@@ -136,7 +136,7 @@ function endOfTxns(link: string, { start, size, moment, contents }: Growth): num
   if (contents?.zxid === formatZxid(moment.zxid)) return start;
   const scanner = new LogScanner(size);
   scanner.offset = start;
-  for (let at = start; scanner.stop === null && scanner.lastZxid < moment.zxid; ) {
+  for (let at = start; scanner.stop === null && scanner.lastZxid < moment.zxid;) {
     if (scanner.next() !== null || scanner.stop !== null) continue;
     const chunk = readRange(link, at, Math.min(size, at + Math.max(CHUNK_BYTES >> 4, scanner.needed)));
     if (chunk.length === 0) return null;

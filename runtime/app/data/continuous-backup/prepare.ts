@@ -206,7 +206,7 @@ class LeaseWaiter {
   /** Repeats an attempt until it returns true. @param why  the start needs the store */
   async persist(why: string, attempt: () => Promise<boolean>): Promise<void> {
     const { log, signal } = this.#options;
-    for (let told = ''; ; ) {
+    for (let told = ''; ;) {
       try {
         if (await attempt()) return;
       } catch (error) {

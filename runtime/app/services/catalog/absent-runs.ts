@@ -5,11 +5,19 @@
  * Nothing is handled, because only the real definition can check a start or undo a step.
  */
 
+import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
 import { type CurrentKey, committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
 import { hasName, type TopicPlace } from '../../../../core/events/plan/catalog.ts';
 import { isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
-import { KeyWindow, type WindowRange } from '../../../../core/events/plan/key-window.ts';
+import { KeyWindow, type WindowKey, type WindowRange } from '../../../../core/events/plan/key-window.ts';
+import {
+  commandOf,
+  type Decision,
+  inOrder,
+  trackDecision,
+  withCommand,
+} from '../../../../core/events/scheduling/decision.ts';
 import { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
 import { memoryStore } from '../../../../core/events/store/ordered-store.ts';
@@ -18,7 +26,7 @@ import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../../plugins/job/reader.ts';
 import { WEEK_MS } from '../../../../plugins/runs/definition.ts';
 import type { Names, ReadSettings } from '../../../../plugins/runs/queue.ts';
-import { currentRun, queriesOf, type RunReader } from '../../../../plugins/runs/reader.ts';
+import { currentRun, queriesOf, type RunReader, readsOf } from '../../../../plugins/runs/reader.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import type { AbsentPage } from '../../../../plugins/runs/stored-runs.ts';
@@ -97,8 +105,8 @@ export class AbsentRuns {
     return await scans.run(async () => {
       signal?.throwIfAborted();
       const { prefix = '', after = null, reverse } = request;
-      const { currentKeys, last } = await this.#scan(found, { prefix, after, reverse });
       const reader = readerFor(request);
+      const { currentKeys, last } = await this.#scan(found, reader, { prefix, after, reverse });
       let chars = 0;
       for (const current of currentKeys) {
         if (isTurnOver()) await takeTurn();
@@ -113,13 +121,14 @@ export class AbsentRuns {
   async peek(request: Names & ReadSettings & { readonly key: string; readonly query?: unknown }) {
     const found = await this.#find(request);
     if (found === null) return null;
-    const current = await this.#readKey(found, request.key);
-    return { value: queriesOf(readerFor(request)).read?.(current, request.query).value, isKnown: found.isKnown };
+    const reader = readerFor(request);
+    const current = await this.#readKey(found, reader, request.key);
+    return { value: queriesOf(reader).read?.(current, request.query).value, isKnown: found.isKnown };
   }
 
-  async #readKey(found: Found, key: string): Promise<CurrentKey> {
+  async #readKey(found: Found, reader: RunReader, key: string): Promise<CurrentKey> {
     for (;;) {
-      const scan = this.#nextScan(found);
+      const scan = this.#nextScan(found, reader);
       scan.keys.add(key);
       const { byKey, last } = await scan.found;
       // The window was full before it got to this key.
@@ -129,12 +138,12 @@ export class AbsentRuns {
     }
   }
 
-  #nextScan(found: Found): KeyScan {
+  #nextScan(found: Found, reader: RunReader): KeyScan {
     const waiting = nextScans.get(this.#pipelines) ?? new Map<string, KeyScan>();
     const keys = new Set<string>();
     const read = async () => {
       waiting.delete(found.storedName);
-      const { currentKeys, last } = await this.#scan(found, { prefix: '', after: null, only: keys });
+      const { currentKeys, last } = await this.#scan(found, reader, { prefix: '', after: null, only: keys });
       return { byKey: new Map(Array.from(currentKeys, (one) => [one.key, one])), last };
     };
     const scan = waiting.get(found.storedName) ?? { keys, found: scans.run(read) };
@@ -175,11 +184,12 @@ export class AbsentRuns {
     return step && { topic, propagator: step.use };
   }
 
-  async #scan(found: Found, range: Omit<WindowRange, 'bytesMax'>) {
+  async #scan(found: Found, reader: RunReader, range: Omit<WindowRange, 'bytesMax'>) {
     const { storedName, place } = found;
     // Kafka still has the unread events of erased keys.
     const erased = new EraseMarks(erasedKeyHash);
     const window = new KeyWindow({ ...range, bytesMax: WINDOW_BYTES });
+    const notes = new Map<string, string>();
     // The events come first. If a worker handles one meanwhile, its run is then among the records.
     await this.#topics.use(place, async (topic) => {
       const { deliveries } = await readUnsettled(this.#topics.znodes, topic, storedName);
@@ -189,17 +199,44 @@ export class AbsentRuns {
       for await (const events of topic.scan()) {
         for (const record of events.flatMap((event) => readStoreEvent(event) ?? [])) {
           window.addStored(record);
+          trackDecision(notes, record);
           if (record.type === 'note') erased.apply(record);
         }
       }
     });
     const common = this.#commonOf(found);
+    const decisions = inOrder(Array.from(notes.values(), (text): Decision => JSON.parse(text)));
+    const kind: Pick<RunKind, 'select'> = readsOf(reader);
     function* currentKeys(): Generator<CurrentKey> {
-      for (const stored of window.keys())
-        yield { ...stored, ...common, unhandled: stored.unhandled.filter((one) => !erased.cover(one)) };
+      for (const stored of window.keys()) {
+        const key: CurrentKey & WindowKey = {
+          ...stored,
+          ...common,
+          unhandled: stored.unhandled.filter((one) => !erased.cover(one)),
+        };
+        yield decisions.reduce((before, decision) => withDecided(before, decision, kind), key);
+      }
     }
     return { currentKeys: currentKeys(), last: window.last };
   }
+}
+
+/** Adds the command of a decision whose sweep the last worker has not finished (E470). */
+function withDecided(
+  key: CurrentKey & WindowKey,
+  decision: Decision,
+  kind: Pick<RunKind, 'select'>,
+): CurrentKey & WindowKey {
+  if (!key.key.startsWith(decision.prefix)) return key;
+  const wasRunning = key.taskIds.some((id) => decision.running.includes(id));
+  const unhandled = withCommand(decision, key.unhandled, (earlier) => {
+    const stageOf = wasRunning ? () => 'running' as const : key.stageOf;
+    const conditions = kind.select({ ...key, unhandled: earlier, stageOf }, decision);
+    const data = { ...conditions, wasRunning, ends: decision.ends, readTo: Number.MAX_SAFE_INTEGER };
+    const place = { topic: decision.topic, partition: key.partition, key: key.key };
+    return conditions === undefined ? null : commandOf(decision, place, data);
+  });
+  return { ...key, unhandled };
 }
 
 /** @returns by how many characters the response has grown */

@@ -17,6 +17,7 @@ import {
   type WantedPipeline,
 } from '../../../../core/events/plan/catalog.ts';
 import { fieldOf, isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
+import { handlerMovesIn, strandedState } from '../../../../core/events/plan/handler-moves.ts';
 import { type Mismatch, mismatchesOf, movedRemoved, newPipelinesIn } from '../../../../core/events/plan/mismatches.ts';
 import { definedSteps, isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { isAmong, ofOtherPools, type PoolFacts } from '../../../../core/events/plan/pools.ts';
@@ -24,7 +25,7 @@ import { type Field, flag, number, object, optional, text } from '../../../../co
 import { readMoves } from '../../../events/moves.ts';
 import { type Config, plainName } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
-import { type CatalogReader, PLACE, readCatalog, type StoredCatalog } from './catalog-znodes.ts';
+import { type CatalogReader, PLACE, PREFIX, readCatalog, type StoredCatalog } from './catalog-znodes.ts';
 import type { PartitionCount } from './partition-counts.ts';
 
 /** For `WantedPipeline`, when another process sends it. */
@@ -38,6 +39,7 @@ export const WANTED_PIPELINE: Field<WantedPipeline> = object({
   isDefined: flag(false),
   isReader: flag(),
   hasGenerator: flag(false),
+  prefix: PREFIX,
   partitions: optional(number()),
 });
 
@@ -94,6 +96,7 @@ export function wantedBy(config: Config): readonly WantedPipeline[] {
       letters: dead === undefined ? null : { topic: dead, propagator: (topics.get(dead) ?? propagator).use },
       isReader: isReader(pipeline),
       ...(pipeline.generator !== null && { hasGenerator: true }),
+      ...(propagator.use === 'kafka' && { prefix: String(fieldOf(propagator.options, 'prefix') ?? '') }),
       partitions: typeof partitions === 'number' ? partitions : null,
     };
   });
@@ -133,7 +136,18 @@ export async function compareWithStored(
   // Among pools, a removal beside an addition is no sign of a rename: the first start of each pool looks like that.
   const unfinished = poolFacts ? [] : await unfinishedIn(changes, inspector);
   const checkpointed = await checkpointedIn(changes, znodes);
-  return { catalog, changes, kept, problems, mismatches: mismatchesOf(changes, { unfinished, checkpointed }) };
+  const mismatches = [
+    ...mismatchesOf(changes, { unfinished, checkpointed }),
+    ...(await strandedBy(changes, inspector)),
+  ];
+  return { catalog, changes, kept, problems, mismatches };
+}
+
+async function strandedBy(changes: readonly CatalogChange[], inspector: Inspector): Promise<readonly Mismatch[]> {
+  const found: Mismatch[] = [];
+  for (const move of handlerMovesIn(changes))
+    found.push(...strandedState(move, await inspector.leftovers(move.from, move.place)));
+  return found;
 }
 
 /** The missing pipelines that have a checkpoint. A generator for each machine or process has several. */

@@ -79,16 +79,30 @@ export async function countStoredWork(topics: StoredTopics, storedName: string, 
 
 /** The last 1000, oldest first. Empty if this process cannot know where they are. @throws Error if they cannot be read */
 export async function readOpenLetters(topics: StoredTopics, entry: CatalogEntry, place: Place): Promise<DeadLetter[]> {
-  const dead = lettersOf(entry.storedName, place);
   let letters: DeadLetter[] = [];
-  const read = async (topic: StoredTopic): Promise<void> => {
-    for await (const some of (await readUnsettled(topics.znodes, topic, `${entry.storedName}.redrive`)).deliveries) {
+  await useOpenLetters(topics, entry.storedName, place, async (deliveries) => {
+    for await (const some of deliveries) {
       const own = some.flatMap(({ event }) => deadLetterIn(event) ?? []).filter((one) => hasName(entry, one.pipeline));
       letters = [...letters, ...own].sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).slice(-DEAD_LETTERS_MAX);
     }
-  };
-  if (topics.canReach(dead)) await topics.use(dead, read);
+  });
   return letters;
+}
+
+export type LettersReader<Result> = (deliveries: AsyncIterable<readonly Delivery[]>) => Promise<Result>;
+
+/** @returns null if their topic does not exist, or this process cannot reach it */
+export async function useOpenLetters<Result>(
+  topics: StoredTopics,
+  storedName: string,
+  place: Place,
+  read: LettersReader<Result>,
+): Promise<Result | null> {
+  const dead = lettersOf(storedName, place);
+  if (!topics.canReach(dead)) return null;
+  return await topics.use(dead, async (topic) =>
+    read((await readUnsettled(topics.znodes, topic, `${storedName}.redrive`)).deliveries),
+  );
 }
 
 function lettersOf(storedName: string, { propagator, letters }: Place): TopicPlace {

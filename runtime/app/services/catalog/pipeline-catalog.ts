@@ -14,6 +14,7 @@ import {
   changeCatalog,
   type EarlierPlace,
   hasName,
+  type NameProblem,
   type WantedPipeline,
 } from '../../../../core/events/plan/catalog.ts';
 import { handlerPipelineOf, isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
@@ -43,7 +44,12 @@ import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { type Config, withStoredNames } from '../../../pipelines/base/config/pipeline-config.ts';
-import { ADMITTED, type Admission, type CatalogAccess } from '../../../pipelines/lifecycle/catalog-access.ts';
+import {
+  ADMITTED,
+  type Admission,
+  type CatalogAccess,
+  type Occasion,
+} from '../../../pipelines/lifecycle/catalog-access.ts';
 import { Pauses } from '../../../pipelines/lifecycle/pauses.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { type ConfigSections, isEntryOf } from '../../config/live/config-entry.ts';
@@ -51,12 +57,22 @@ import { APPLIED_PATH, ConfigHistory } from '../../config/live/config-history.ts
 import { pipelinesIn } from '../../config/live/old-history.ts';
 import { storeDirectoryOf } from '../../data/directory/data-directories.ts';
 import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
-import { absentTopicsOnKafka } from './absent-pipelines.ts';
+import { absentTopicsOnKafka, livePipelines } from './absent-pipelines.ts';
 import type { AbsentRuns } from './absent-runs.ts';
 import { AppPipelines, type OtherProcesses, readPoolFacts } from './app-pipelines.ts';
 import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
+import type { LettersReader } from './leftovers.ts';
+import {
+  hasMerged,
+  type JoinHost,
+  joinRefusals,
+  joinsIn,
+  opsOfJoin,
+  opsOfSeparations,
+  withFormerMerges,
+} from './merging.ts';
 import { oldKeepNamesOf } from './old-keep-names.ts';
 import { readPartitionCounts } from './partition-counts.ts';
 import { RenamedTopics } from './renamed-topics.ts';
@@ -233,6 +249,14 @@ export class PipelineCatalog implements CatalogAccess {
     return entry?.place == null ? [] : await readOpenLetters(topics, entry, entry.place);
   }
 
+  /** Reads a pipeline's open dead letters without their group. @returns null if it cannot */
+  async useOpenLetters<Result>(pipeline: string, read: LettersReader<Result>): Promise<Result | null> {
+    const { useOpenLetters } = await import('./leftovers.ts');
+    const topics = await this.#topics(this.#config, this.#closing.signal);
+    const entry = (await readCatalog(topics.znodes)).entries.find((one) => hasName(one, pipeline));
+    return entry?.place == null ? null : await useOpenLetters(topics, entry.storedName, entry.place, read);
+  }
+
   /** The way to the stored data of this configuration. Its calls wait until the signal aborts. */
   dataOf(config: Config, signal: AbortSignal): StoredData {
     const { znodes, seams } = this.#options;
@@ -245,6 +269,10 @@ export class PipelineCatalog implements CatalogAccess {
     return storedCopyOf(topics, { topic, propagator: propagator.use }, storedName);
   }
 
+  async runsElsewhere(pipeline: string): Promise<boolean> {
+    return (await livePipelines(this.#znodes)).filter((name) => name === pipeline).length > 1;
+  }
+
   absentTopicsOnKafka(): Promise<readonly string[]> {
     return absentTopicsOnKafka(this.#znodes, this.#ownPool);
   }
@@ -254,26 +282,34 @@ export class PipelineCatalog implements CatalogAccess {
     return this.#awaited.close();
   }
 
-  async withStoredNames(config: Config, origin: string): Promise<Config> {
-    if (config.pipelines.length === 0) return config;
-    const { changes, problems } = changeCatalog((await readCatalog(this.#znodes)).entries, wantedBy(config));
+  async withStoredNames(written: Config, origin: string): Promise<Config> {
+    if (written.pipelines.length === 0) return written;
+    const { entries } = await readCatalog(this.#znodes);
+    const config = await withFormerMerges(written, entries, this.#znodes);
+    const { changes, problems } = changeCatalog(entries, wantedBy(config));
     if (problems.length > 0) throw new ConfigError(problems.map((problem) => ({ origin, ...problem })));
     return withStoredNames(config, new Map(changes.map(({ after }) => [after.name, after])));
   }
 
-  async check(config: Config, occasion: 'start' | 'reload'): Promise<Admission> {
+  async check(config: Config, occasion: Occasion): Promise<Admission> {
     if (occasion === 'start' && (await this.isExempt(config)))
       return { ...ADMITTED, record: () => this.#followStoredRenames() };
     const wanted = wantedBy(config);
-    const compare = () => this.#compare(wanted, config, occasion === 'reload' ? this.#ownPool : []);
+    const compare = async () => {
+      const compared = await this.#compare(wanted, config, occasion === 'start' ? [] : this.#ownPool);
+      // A reprocess follows, which deletes that state.
+      const isMeant = ({ code }: Mismatch) => occasion === 'separation' && code === 'state-by-partition';
+      return { ...compared, mismatches: compared.mismatches.filter((one) => !isMeant(one)) };
+    };
     const isEarlier = occasion === 'start' && (await this.#hasRunBefore());
     // A machine that returns with an old file follows the others a moment later. A rolled-back app does not follow, and must start.
     if (isEarlier && !this.#options.isApp) return ADMITTED;
     const first = await compare();
     const { problems, mismatches } = first;
+    const unjoinable = await this.#joinRefusals(first, config, occasion);
     const record = async (): Promise<void> => {
       let compared = first;
-      while (!(await this.#write(compared))) compared = await compare();
+      while (!(await this.#write(compared, [...unjoinable.keys()]))) compared = await compare();
       this.#config = config;
       await this.#followRenames([...compared.changes.map(({ after }) => after), ...compared.kept]);
       this.#report(compared.mismatches);
@@ -281,7 +317,22 @@ export class PipelineCatalog implements CatalogAccess {
     };
     const { refused, warned } = judge(mismatches, isEarlier ? { strict: false } : config);
     const added = first.changes.flatMap(({ before, after }) => (before === null ? after.storedName : []));
-    return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), added, record };
+    const refusals = [...problems, ...refused.map(refusalOf), ...(config.strict ? unjoinable.values() : [])];
+    return { refusals, warnings: warned.map(textOfMismatch), added, record };
+  }
+
+  /** By stored name. Without `strict`, such a definition is held. */
+  async #joinRefusals({ changes }: CatalogComparison, config: Config, occasion: Occasion) {
+    const own = occasion === 'start' ? [] : this.#config.pipelines.map(({ name }) => name);
+    const scan: JoinHost['scan'] = async (place, see) =>
+      await (await this.#topics(config, this.#options.signal)).use(place, async (topic) => {
+        for await (const events of topic.scan()) see(events);
+      });
+    const host = { znodes: this.#znodes, scan, own };
+    const refusals = new Map<string, NameProblem>();
+    for (const join of joinsIn(changes))
+      for (const refusal of await joinRefusals(join, host)) refusals.set(join.change.after.storedName, refusal);
+    return refusals;
   }
 
   async #followRenames(entries: readonly CatalogEntry[]): Promise<void> {
@@ -325,7 +376,15 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   /** For `config lint`. */
-  async compare(wanted: readonly WantedPipeline[]): Promise<Comparison> {
+  async compare(written: readonly WantedPipeline[]): Promise<Comparison> {
+    const { entries } = await readCatalog(this.#znodes);
+    const goesOnMerging = async ({ name, isDefined, hasGenerator }: WantedPipeline) => {
+      const entry = isDefined && !hasGenerator ? entries.find((one) => hasName(one, name)) : undefined;
+      return entry !== undefined && (await hasMerged(entry, this.#znodes));
+    };
+    const wanted = await Promise.all(
+      written.map(async (one) => ((await goesOnMerging(one)) ? { ...one, isMerged: true } : one)),
+    );
     const { problems, mismatches } = await this.#compare(wanted, this.#config);
     return { problems, mismatches, partitionCounts: await readPartitionCounts(this.#znodes) };
   }
@@ -426,7 +485,7 @@ export class PipelineCatalog implements CatalogAccess {
           added.push({ pipeline, topic: place.topic, atMs, ...(await this.#endsOf([place], topics)) });
       }
     }
-    for (let isDone = added.length === 0; !isDone; ) {
+    for (let isDone = added.length === 0; !isDone;) {
       const { data: before, version } = await this.#znodes.ensure(FORGOTTEN_PATH);
       const data = Buffer.from(withForgotten(Buffer.from(before ?? []).toString(), added));
       isDone = (await this.#znodes.commit([{ type: 'set', path: FORGOTTEN_PATH, data, version }])) === 'committed';
@@ -481,12 +540,14 @@ export class PipelineCatalog implements CatalogAccess {
     return { ...compared, mismatches: [...compared.mismatches, ...joining.map(sharedGroup)] };
   }
 
-  async #write({ catalog, changes, kept }: CatalogComparison): Promise<boolean> {
+  /** @param unjoinable  stored names */
+  async #write({ catalog, changes, kept }: CatalogComparison, unjoinable: readonly string[]): Promise<boolean> {
+    const joins = joinsIn(changes).filter(({ change }) => !unjoinable.includes(change.after.storedName));
+    const ofJoins = await Promise.all(joins.map((join) => opsOfJoin(join, this.#znodes)));
+    const ops = [...ofJoins.flat(), ...(await opsOfSeparations(changes, this.#znodes))];
     const settled = changes.map(({ before, after }) => ({ before, after: inUseRemoved(after) }));
-    return await writeCatalog(this.#znodes, catalog, [
-      ...settled,
-      ...kept.map((entry) => ({ before: entry, after: entry })),
-    ]);
+    const same = kept.map((entry) => ({ before: entry, after: entry }));
+    return await writeCatalog(this.#znodes, catalog, [...settled, ...same], ops);
   }
 
   async #topics(config: Config, signal: AbortSignal): Promise<StoredTopics> {
@@ -536,7 +597,7 @@ export class PipelineCatalog implements CatalogAccess {
       const left = await this.#inspector().leftovers(after, place);
       if (left !== null) earlier.push({ ...place, left: { ...left, hasRead: false, unhandled: 0 } });
     }
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const catalog = await readCatalog(this.#znodes);
       const before = catalog.entries.find(({ storedName }) => storedName === after.storedName);
       if (before === undefined) return;

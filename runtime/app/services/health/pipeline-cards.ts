@@ -7,6 +7,7 @@ import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
 import type { Notice } from '../../../../core/kit/findings/notice.ts';
+import { splitTableName } from '../../../../core/kit/table-names.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
@@ -26,6 +27,8 @@ export interface LinkedFinding extends Finding {
   readonly tab?: 'retrying' | 'parked' | 'failed' | 'problems';
   /** A phase in the list of runs. */
   readonly phase?: 'held' | 'failed';
+  /** The name of a `keep`. */
+  readonly table?: string;
 }
 
 const LINKS: Readonly<Record<string, Pick<LinkedFinding, 'tab' | 'phase'>>> = {
@@ -39,7 +42,9 @@ const LINKS: Readonly<Record<string, Pick<LinkedFinding, 'tab' | 'phase'>>> = {
   'held-runs': { tab: 'problems', phase: 'held' },
 } as const satisfies Partial<Record<FindingCode, object>>;
 
-export function linked(found: Finding, { retrying }: PipelineStatus): LinkedFinding {
+export function linked(found: Finding, { retrying, signs }: PipelineStatus): LinkedFinding {
+  const table = found.code === 'lacks-past' ? signs?.lacksPast?.[0]?.tables[0] : undefined;
+  if (table !== undefined) return { ...found, table: splitTableName(table)[1] };
   // That tab lists only events, and not tasks.
   const listsRetries = retrying > 0 && (found.code === 'retrying' || found.code === 'attempts-failing');
   return { ...found, ...(listsRetries ? { tab: 'retrying' } : LINKS[found.code]) };

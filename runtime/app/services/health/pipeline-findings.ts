@@ -101,7 +101,7 @@ function isPaused({ state, tasks }: PipelineStatus): boolean {
 
 /** Busy slots alone are no finding. `ofCalls` finds out whether their calls hang. */
 function* ofStall({ stall, signs: { heldBecause } = {} }: PipelineStatus): Problems {
-  if (heldBecause !== undefined) yield ['loading', `it is held: ${heldBecause}`, { advice: ADVICE.heldDeploy }];
+  if (heldBecause !== undefined) yield ['loading', `it is blocked: ${heldBecause}`, { advice: ADVICE.heldDeploy }];
   // A held pipeline reports that as its stall too.
   if (heldBecause !== undefined && stall?.cause === 'loading') return;
   if (stall && stall.cause !== 'slots-busy') yield [stall.cause, stall.detail];
@@ -135,8 +135,9 @@ function stalledCalls({ signs, work }: PipelineStatus) {
 /** Unlike `ofAttempts`, this counts errors that are never retried, such as a `NonRetryableError` for a revoked token. */
 function* ofOutcomes(flow: PipelineStatus): Problems {
   const { signs = {}, work, problemKeys = 0, skipped } = flow;
-  const { failures, runNoun = 'event', failedRuns, letterError } = signs;
-  const isRepaired = failedRuns === undefined && work.failed <= problemKeys && skipped === 0;
+  const { failures, runNoun = 'event', failedRuns, letterError, setAside = 0 } = signs;
+  // Values that a step has set aside have their own finding, with the right advice.
+  const isRepaired = failedRuns === undefined && work.failed - setAside <= problemKeys && skipped === 0;
   if (failures === undefined || isRepaired || !isMostlyFailing(signs)) return;
   if ([...ofAttempts(flow)].some(([code]) => code === 'attempts-failing')) return;
   const { done, failed } = failures.latest;
@@ -144,21 +145,37 @@ function* ofOutcomes(flow: PipelineStatus): Problems {
   yield ['work-failing', detail, { advice: `${FINDING_KINDS['work-failing'].advice} ${repairOf(flow)}` }];
 }
 
-function repairOf({ signs, work, problemKeys = 0, eventTime }: PipelineStatus): string {
+function repairOf({ signs, work, problemKeys = 0, eventTime, steps }: PipelineStatus): string {
   if (signs?.failedRuns !== undefined) return signs.isVersioned ? ADVICE.failedVersionedRuns : ADVICE.failedRuns;
-  return work.failed > problemKeys ? redriveAdvice(eventTime) : ADVICE.skipped;
+  return work.failed > problemKeys ? redriveAdvice(eventTime, steps) : ADVICE.skipped;
 }
 
 /** A reprocess deletes state and repeats external calls, so only a pipeline that can discard late events is advised of one. */
-function redriveAdvice(eventTime: PipelineStatus['eventTime']): string {
-  return eventTime === undefined ? ADVICE.deadLetters : ADVICE.timedDeadLetters;
+function redriveAdvice(eventTime: PipelineStatus['eventTime'], steps: PipelineStatus['steps']): string {
+  return eventTime === undefined ? ADVICE.deadLetters : ADVICE.timedDeadLetters(steps);
 }
 
 function* ofStreams({ name, signs = {} }: PipelineStatus): Problems {
   const { unfinishedBackfill: tables } = signs;
   if (tables !== undefined) {
     const detail = `a backfill was interrupted in its switch, so ${tables.join(', ')} may have old values beside new ones`;
-    yield ['backfill-unfinished', detail, { advice: `Repeat it: \`${commandsFor(tables, name)}\`.` }];
+    yield [
+      'backfill-unfinished',
+      detail,
+      {
+        advice: `The worker repeats it by itself. If its log says that it cannot, run \`${commandsFor(tables, name)}\`.`,
+      },
+    ];
+  }
+  if (signs.lacksPast !== undefined) {
+    const detail = signs.lacksPast.map(
+      (one) => `${one.tables.join(', ')} lacks the events from before its deploy: ${one.cause}`,
+    );
+    const commands = commandsFor(
+      signs.lacksPast.flatMap((one) => one.tables),
+      name,
+    );
+    yield ['lacks-past', detail.join('; '), { advice: `Fix that cause, or accept it and run \`${commands}\`.` }];
   }
   if (signs.splitState !== undefined) yield ['split-state', signs.splitState];
   if (signs.inputWait !== undefined) yield ['input-waits', signs.inputWait];
@@ -211,6 +228,7 @@ function* ofFailedEvents({
   problemKeys = 0,
   signs,
   eventTime,
+  steps,
 }: PipelineStatus): Problems {
   const waiting = signs?.waitingLetters;
   if (waiting !== undefined) {
@@ -222,11 +240,15 @@ function* ofFailedEvents({
   else if (parked > 0 && parkedKeys !== waiting?.keys)
     yield ['parked', `failed events block ${countText(parkedKeys, 'key')}, with ${countText(parked, 'event')} waiting`];
   const letters = work.failed - problemKeys;
-  if (letters > 0)
+  if (letters > 0 && letters === signs?.setAside) {
+    const detail = `its steps have set ${countText(letters, 'value')} aside${lastError(signs.letterError)}`;
+    // While it lasts, the finding `discards` says more about the same values.
+    if (signs.discarding === undefined) yield ['dead-letters', detail, { advice: ADVICE.setAside(steps) }];
+  } else if (letters > 0)
     yield [
       'dead-letters',
       `${have(letters, 'event')} failed permanently${lastError(signs?.letterError)}`,
-      { advice: redriveAdvice(eventTime), isQuiet: areFailuresIsolated(signs ?? {}) },
+      { advice: redriveAdvice(eventTime, steps), isQuiet: areFailuresIsolated(signs ?? {}) },
     ];
 }
 

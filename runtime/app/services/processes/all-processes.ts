@@ -49,6 +49,7 @@ import { SharedLetters } from './shared-letters.ts';
 
 const REPLY_WITHIN_MS = 3000;
 /** Keeps the metrics current while nobody asks for a status. */
+const FILL_LOOK_MS = 100;
 const MEASURE_EVERY_MS = 30_000;
 const PARKED_MAX = 50;
 /** A reply has to fit into a znode. */
@@ -88,6 +89,8 @@ function responsesOf(
     feederReport: (request: FeederRequest) => host.pipelines.services.feeders().report(request),
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
     responds: (_pipeline: string) => true,
+    isFilling: ({ pipeline, isFirst }: { pipeline: string; isFirst: boolean }) =>
+      host.pipelines.maintenance.backfills.added.isFilling(pipeline, isFirst),
     hasPartitions: (pipeline: string) => host.pipelines.maintenance.backfills.hasPartitions(pipeline),
     isAtRest: (pipeline: string) => host.pipelines.statuses.isAtRest(pipeline),
     closeDue: (request: ClosingRequest) => host.pipelines.maintenance.time.closeOwn(request),
@@ -284,6 +287,13 @@ export class AllProcesses implements OtherProcesses {
     return (
       problemsIn(replies) || busy.map(({ process }) => `a write of process ${process.name} has not ended`).join('; ')
     );
+  }
+
+  /** Resolves once no other process gives an added table its past. */
+  async untilOthersFilled(pipeline: string, signal?: AbortSignal): Promise<void> {
+    const { seams, draining } = this.#host.pipelines.services;
+    for (let isFirst = true; (await this.gather('isFilling', { pipeline, isFirst })).includes(true); isFirst = false)
+      await raceAbort(seams.clock.wait(FILL_LOOK_MS, draining), signal);
   }
 
   async areOthersAtRest(pipeline: string): Promise<boolean> {

@@ -171,7 +171,7 @@ export class Processes {
   /** Joins again whenever a session ends. */
   async #run(first: Membership): Promise<void> {
     const { signal } = this.#closing;
-    for (let membership: Membership | null = first; membership !== null; ) {
+    for (let membership: Membership | null = first; membership !== null;) {
       await untilAborted(membership.ended);
       this.#membership = null;
       await membership.end();

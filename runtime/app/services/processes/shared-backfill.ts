@@ -62,7 +62,8 @@ export class SharedBackfill {
   }
 
   #runHere(table: string, options: BackfillOptions): Promise<BackfillReport> {
-    const countLetters = (pipeline: string) => this.#parts.letters.count(pipeline);
+    const countLetters = (pipeline: string) =>
+      this.#parts.letters.count(pipeline).then(({ open, setAside }) => open - setAside);
     return this.#host.pipelines.maintenance.backfill(table, { ...options, countLetters });
   }
 }

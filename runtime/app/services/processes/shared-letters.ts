@@ -13,7 +13,11 @@ import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { BROKERS_PATH, brokerGroupsPath } from '../../../events/topics.ts';
-import { DEAD_LETTERS_MAX } from '../../../pipelines/event-path/dead-letters/dead-letters.ts';
+import {
+  countSetAside,
+  DEAD_LETTERS_MAX,
+  type LetterCounts,
+} from '../../../pipelines/event-path/dead-letters/dead-letters.ts';
 import type { PipelinesHost } from '../health/pipelines-host.ts';
 import { endOf, readBetween } from '../observers/external-reads.ts';
 
@@ -30,7 +34,7 @@ interface Reading {
   end: FollowPosition | null;
   found: readonly Found[];
   /** How many open dead letters did not fit into `found`, and the offsets at which they were counted. */
-  older: { readonly count: number; readonly positions: string };
+  older: { readonly count: number; readonly setAside: number; readonly positions: string };
 }
 
 export class SharedLetters {
@@ -54,7 +58,7 @@ export class SharedLetters {
       next: null,
       end: null,
       found: [],
-      older: { count: 0, positions: '' },
+      older: { count: 0, setAside: 0, positions: '' },
     };
     this.#readings.set(storedName, reading);
     reading.next ??= reading.queue.run(() => {
@@ -65,9 +69,10 @@ export class SharedLetters {
   }
 
   /** How many are open, also beyond those of `list`. */
-  async count(pipeline: string): Promise<number> {
-    const { length } = await this.list(pipeline);
-    return length + (this.#readings.get(this.#host.pipelines.storedNameOf(pipeline))?.older.count ?? 0);
+  async count(pipeline: string): Promise<LetterCounts> {
+    const letters = await this.list(pipeline);
+    const { count = 0, setAside = 0 } = this.#readings.get(this.#host.pipelines.storedNameOf(pipeline))?.older ?? {};
+    return { open: letters.length + count, setAside: countSetAside(letters) + setAside };
   }
 
   async #read(pipeline: string, reading: Reading): Promise<readonly DeadLetter[]> {
@@ -87,20 +92,22 @@ export class SharedLetters {
     const isValid =
       reading.end?.topicId === end.topicId &&
       (reading.older.count === 0 || reading.older.positions === JSON.stringify(positions));
-    let older = isValid ? reading.older.count : 0;
+    let { count, setAside } = isValid ? reading.older : { count: 0, setAside: 0 };
     const from = positions.map(({ offset }, at) => Math.max(offset, (isValid && reading.end?.offsets[at]) || 0));
-    let found = isValid ? reading.found.filter(isOpen) : [];
+    const found = isValid ? reading.found.filter(isOpen) : [];
     for await (const deliveries of readBetween(external, from, end)) {
       for (const { partition, offset, event } of deliveries.filter(isOpen)) {
         const letter = deadLetterIn(event);
         if (letter !== null && [pipeline, ...formerNames].includes(letter.pipeline))
           found.push({ partition, offset, letter });
       }
-      older += Math.max(0, found.length - DEAD_LETTERS_MAX);
-      found = found.sort((a, b) => Date.parse(a.letter.time) - Date.parse(b.letter.time)).slice(-DEAD_LETTERS_MAX);
+      found.sort((a, b) => Date.parse(a.letter.time) - Date.parse(b.letter.time));
+      const older = found.splice(0, found.length - DEAD_LETTERS_MAX).map(({ letter }) => letter);
+      count += older.length;
+      setAside += countSetAside(older);
     }
     [reading.end, reading.found] = [end, found];
-    reading.older = { count: older, positions: JSON.stringify(positions) };
+    reading.older = { count, setAside, positions: JSON.stringify(positions) };
     return found.map(({ letter }) => letter);
   }
 

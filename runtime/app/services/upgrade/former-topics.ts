@@ -5,8 +5,6 @@
 
 import { type FormerTopic, formerTopicsOf } from '../../../../core/compat/keep-names.ts';
 import { mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
-import { fateOf, keysOfPlaced, LiveEntries } from '../../../../core/events/operators/growth-plan.ts';
-import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { NameProblem, TopicPlace } from '../../../../core/events/plan/catalog.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { groupPath, stateTopicOf } from '../../../../core/events/topics/names.ts';
@@ -107,7 +105,7 @@ async function mergeObstacles(stored: StoredTopic, upgrade: Upgrade) {
     ? `${name} gives its values new keys, so each partition has a state of its own for the same key`
     : await unjoinableStateOf(stored, upgrade);
   if (why !== null) {
-    const step = `Give the definition a new name, so that it computes its results again, and start once with "strict": false. Then run "threadkeeper events forget ${name}"`;
+    const step = `Give the stream a new name, so that it computes its results again, and start once with "strict": false. Then run "threadkeeper events forget ${name}"`;
     obstacles.push({ expected: `one partition in topic ${topic}: ${why}. ${step}`, found });
   }
   const { growth } = await placementOf(stored, upgrade);
@@ -116,27 +114,15 @@ async function mergeObstacles(stored: StoredTopic, upgrade: Upgrade) {
   return obstacles;
 }
 
-/**
- * Values without a key took the partitions in turn, so each has a state of its own for them, and nothing can add up two totals of a `scan`.
- * @returns which state the join would leave behind, or null
- */
+/** @returns which state the join would leave behind, or null */
 async function unjoinableStateOf({ pipeline, place, partitions }: StoredTopic, { topics }: Upgrade) {
-  const { ENTRIES } = await import('../../../../plugins/streams/entries.ts');
+  const { JoinObstacles } = await import('../catalog/join-obstacles.ts');
   const { name, storedName } = pipeline.config;
-  const steps = { name: pipeline.operators[0]?.name ?? '', at: 0, operator: ENTRIES, obstacle: null };
-  const keysLeftBy = (change: LoggedChange) =>
-    keysOfPlaced(steps, change).filter(
-      (key) => fateOf(steps, key, change.partition, { from: partitions, to: 1 }) !== 0,
-    );
-  const left = new LiveEntries([steps], (_, change) => change.partition > 0 && keysLeftBy(change).length > 0);
+  const obstacles = new JoinObstacles(partitions);
   await topics.use({ ...place, topic: stateTopicOf(storedName) }, async (topic) => {
-    for await (const events of topic.scan())
-      for (const change of events.map(readStateEvent)) if (change !== null) left.take(change);
+    for await (const events of topic.scan()) obstacles.take(events);
   });
-  const [key] = left.all.flatMap(({ change }) => keysLeftBy(change));
-  if (key === undefined) return null;
-  const owner = key === '' ? 'values without a key' : `key ${JSON.stringify(key)} outside that key's partition`;
-  return `${name} has state for ${owner}, which cannot be joined`;
+  return obstacles.leftState && `${name} has ${obstacles.leftState}`;
 }
 
 /** Whether the steps have their state in several partitions. */

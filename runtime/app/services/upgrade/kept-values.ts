@@ -185,11 +185,11 @@ async function copyEntries(target: NewKeep, conversion: Conversion): Promise<voi
 }
 
 async function* oldEntries(conversion: Conversion): AsyncGenerator<{ key: string; name: string; text: string }> {
-  for (let from = ENTRY_NOTES.from; ; ) {
+  for (let from = ENTRY_NOTES.from; ;) {
     const [first = ''] = await readOld(conversion, (records) => records.noteNames({ ...ENTRY_NOTES, from, limit: 1 }));
     const key = keyInNoteName(first);
     if (key === null) return;
-    for (let after: string | undefined, isLast = false; !isLast; ) {
+    for (let after: string | undefined, isLast = false; !isLast;) {
       const page = await readOld(conversion, (old) => new StoredEntries(old, key).page({ after, limit: PIECE.keys }));
       for (const { name, value } of page.entries) if (name !== DELETED) yield { key, name, text: value };
       [after, isLast] = [page.next ?? undefined, page.next === null];
@@ -277,7 +277,7 @@ class Backlog {
     const conversion = this.#conversion;
     for (const home of await readOld(conversion, (records) => Object.keys(records.counts.partitions).map(Number))) {
       for (const { text } of await readOld(conversion, (records) => records.queued(home))) yield text;
-      for (let from: string | null = ''; from !== null; ) {
+      for (let from: string | null = ''; from !== null;) {
         const at: string = from;
         // No seek has this number, so these are all that are delayed or ranked.
         const { entries, next } = await readOld(conversion, (records) => records.unseekedIn(home, -1, at));

@@ -21,6 +21,8 @@ export interface Upgrade {
   /** The start has opened no topic yet. */
   readonly topics: StoredTopics;
   readonly log: PluginLog;
+  /** When this start has begun its upgrade, in wall time. */
+  readonly nowMs: number;
 }
 
 export interface UpgradeStep {

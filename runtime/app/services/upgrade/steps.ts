@@ -3,6 +3,7 @@
 import { FORMER_TOPICS_STEP } from './former-topics.ts';
 import { replayedFiles } from './replayed-files.ts';
 import type { UpgradeStep } from './step.ts';
+import { unnotedErases } from './unnoted-erases.ts';
 import { checkWorkflowVersions } from './workflow-versions.ts';
 
 /** In their order. */
@@ -10,4 +11,5 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   { check: checkWorkflowVersions },
   FORMER_TOPICS_STEP,
   replayedFiles,
+  unnotedErases,
 ];

@@ -8,7 +8,7 @@
  */
 
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import { DATA_FORMAT, FORMAT_CHILD, withCurrentFormat } from '../../../../core/events/topics/data-format.ts';
+import { DATA_FORMAT, formatChildOf, withCurrentFormat } from '../../../../core/events/topics/data-format.ts';
 import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
@@ -19,7 +19,9 @@ import { PROCESSES_PATH, readLiveProcesses } from '../health/process-facts.ts';
 import { refuseOlderWorkers } from './older-processes.ts';
 import type { Upgrade } from './step.ts';
 
-const FORMAT_PATH = `${CATALOG_PATH}/${FORMAT_CHILD}`;
+const FORMAT_PATH = `${CATALOG_PATH}/${formatChildOf(DATA_FORMAT)}`;
+/** Format 18 has the same steps, and later ones only add to what is stored. */
+const FORMAT_18_PATH = `${CATALOG_PATH}/${formatChildOf(18)}`;
 const LOOK_MS = 250;
 
 /** What is left to do. */
@@ -35,7 +37,7 @@ interface Remainder {
 /** Its version is null until the data has today's format. */
 type StoredRemainder = Remainder & { readonly version: number | null };
 
-export interface UpgradeHost extends Pick<Upgrade, 'config' | 'checked' | 'hooks' | 'znodes' | 'log'> {
+export interface UpgradeHost extends Pick<Upgrade, 'config' | 'checked' | 'hooks' | 'znodes' | 'log' | 'nowMs'> {
   readonly topics: () => Promise<Upgrade['topics']>;
   /** The configuration's name in a refusal. */
   readonly origin: string;
@@ -117,10 +119,10 @@ async function lockOut({ earlier }: Remainder, { znodes, ownId }: UpgradeHost): 
     await znodes.removeTree(`${CATALOG_PATH}/${child}`);
 }
 
-async function readRemainder(znodes: EventZnodes): Promise<StoredRemainder | null> {
-  const found = await znodes.read(FORMAT_PATH);
+async function readRemainder(znodes: EventZnodes, path = FORMAT_PATH): Promise<StoredRemainder | null> {
+  const found = await znodes.read(path);
   if (found === null) return null;
-  const { isFirst, earlier, by } = parseJsonZnode(FORMAT_PATH, found.data);
+  const { isFirst, earlier, by } = parseJsonZnode(path, found.data);
   return {
     isFirst: isFirst === true,
     earlier: Array.isArray(earlier) ? earlier : [],
@@ -130,6 +132,8 @@ async function readRemainder(znodes: EventZnodes): Promise<StoredRemainder | nul
 }
 
 async function surveyData(znodes: EventZnodes): Promise<StoredRemainder> {
+  const begun = await readRemainder(znodes, FORMAT_18_PATH);
+  if (begun !== null) return { isFirst: true, earlier: begun.earlier, version: null };
   const [{ entries }, ids] = await Promise.all([readCatalog(znodes), znodes.read(PRODUCER_IDS_PATH)]);
   const hasOldLog = ids !== null && parseJsonZnode(PRODUCER_IDS_PATH, ids.data).format !== DATA_FORMAT;
   const earlier = entries.map(({ storedName }) => storedName);

@@ -16,7 +16,8 @@ export function upgradesOf(
       if (await catalog.isExempt(wanted.config)) return;
       const { znodes, topics, seams } = catalog.dataOf(wanted.config, signal);
       const wait = (ms: number) => seams.clock.wait(ms, signal);
-      await upgradeData({ ...wanted, znodes, topics, log: seams.log, ownId: membership?.forGroups.ownId, wait });
+      const ownId = membership?.forGroups.ownId;
+      await upgradeData({ ...wanted, znodes, topics, log: seams.log, nowMs: seams.clock.now(), ownId, wait });
     },
     async converterOf(running) {
       const { DefinitionConverter } = await import('./converter.ts');

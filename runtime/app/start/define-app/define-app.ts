@@ -42,7 +42,7 @@ import { CoordinatedOperations } from '../../calls/coordination/coordinated-oper
 import type { Coordinator } from '../../calls/coordination/coordinator.ts';
 import { type AppPageOptions, checkPageOptions } from '../../calls/operations/page-options.ts';
 import { PublishQueue } from '../../calls/operations/publish-queue.ts';
-import { requestAfterStart } from '../../calls/operations/start-wait.ts';
+import { requestAfterWait } from '../../calls/operations/start-wait.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../../calls/operations/table.ts';
 import { OPERATIONS } from '../../calls/operations/table.ts';
 import type { RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
@@ -63,6 +63,10 @@ const FRAMEWORK_COMMAND =
  * is the same app for its data directory, with the new handlers.
  *
  * By default, topics are durable, `strict` is on, a new directory gets one replica, no port opens, and SIGTERM or SIGINT stops it gracefully.
+ *
+ * With `NODE_ENV=production`, a second call is refused if it lacks a handler of the first, so pass all handlers to one call. A
+ * second call without handlers and pipelines only makes calls to the running app. An app lacks `forget`, `liveConfig` and
+ * `eventLog`, which the runtime of `start` has: use the commands instead.
  * @throws TypeError for an unknown option, or a handler that is neither a plugin nor a file. Other errors come from the first call.
  */
 export function defineApp(
@@ -145,6 +149,16 @@ export class App extends CoordinatedOperations {
 
   /**
    * Lets running handlers finish, and leaves the data directory. Later calls are rejected until `start`. Idempotent.
+   *
+   * It takes these steps, whose time limits add up:
+   * - Running calls of `consume` finish, and the work of a `lock` is aborted. Each gets `stopTimeoutMs`.
+   * - Running handlers, jobs and steps get `stopTimeoutMs`, and can still publish. Accepted requests get their replies.
+   * - Their signals abort, and their events run again at the next start. A call that ignores its signal runs until your process
+   *   ends.
+   * - Each plugin gets 10 seconds for `drain` and 5 for `stop`, each handler 5 for `close`, and the backup 10 for its last
+   *   changes.
+   *
+   * The backlog waits for the next start. Only topics in memory are drained first.
    * @returns false if an event or a generator did not finish within `stopTimeoutMs`
    */
   async stop(): Promise<boolean> {
@@ -161,6 +175,11 @@ export class App extends CoordinatedOperations {
 
   /**
    * Returns a route handler that serves the web page below `base`. Use it for GET and POST.
+   *
+   * `authorize` gets every request. Return `true`, or a `Response` such as a redirect. Anything else gives 403. The page works in
+   * any process of the app, and its charts begin at the first visit. It refuses calls from other origins, so a reverse proxy
+   * without HTTPS must keep the `Host` header. Unless a `Request` has a `signal` that aborts when the browser disconnects, a
+   * backfill runs to its end.
    * @throws TypeError without `authorize`, or if `base` is not a path
    */
   page(options: AppPageOptions): (request: Request) => Promise<Response> {
@@ -189,11 +208,12 @@ export class App extends CoordinatedOperations {
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
     checkCall('request', options);
-    this.#publishes.flush(topic);
     const kept = this.#mayWait ? copyGiven(event) : event;
-    return await this.guardCall(() =>
-      requestAfterStart({ ...options }, (started) => this.#with((runtime) => runtime.request(topic, kept, started()))),
-    );
+    const send = (ready: EventInitOf<Topic>, limits: RequestOptions) =>
+      requestAfterWait(limits, 'the app did not start', (started) =>
+        this.#with((runtime) => runtime.request(topic, ready, started())),
+      );
+    return await this.guardCall(() => this.#publishes.request(topic, kept, { ...options }, send));
   }
 
   /** Like `Runtime.events`. Subscribing starts the app. */

@@ -16,6 +16,9 @@ export interface AppOptions extends JoinOptions {
   /**
    * Handlers, jobs and workflows, or their files by path or URL. A file runs on worker threads, and so does a definition with `file`. Each
    * becomes a pipeline with its name, on its topic or else on a topic of its name. Default: only the pipelines of the rc file.
+   *
+   * Paths start at the rc file's folder, or else at the working directory. On Node.js, a handler never sees its caller's
+   * `AsyncLocalStorage`, so put what it needs into the event.
    */
   readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
   /**
@@ -26,6 +29,9 @@ export interface AppOptions extends JoinOptions {
   /**
    * Makes this process a client of a worker: it runs no handlers, reads no configuration and has no data. `url` and `password` are
    * those of the worker's `ensemble.ui`. With an undefined or empty `url`, it is an ordinary app.
+   *
+   * `start` rejects for a wrong password. If the worker is down, it warns after 3 seconds and resolves. Calls then behave as those
+   * of `connectRuntime`.
    */
   readonly remote?:
     | ({ readonly url?: string | URL | undefined } & Pick<ConnectRuntimeOptions, 'password' | 'ca'>)
@@ -33,9 +39,31 @@ export interface AppOptions extends JoinOptions {
   /**
    * Pass `import.meta.url`, or `__filename`, to run the app on a worker thread, which imports this module again. Your server's thread
    * then only makes calls. It has no effect with `remote` or `pipelines: false`. Default false: the app runs on the main thread.
+   *
+   * Give the app a module of its own, outside any bundle, and call `defineApp` at its top level. Set up tracing and error
+   * reporting in that module, so that the thread has them. The thread gets a copy of `process.env`, and its `process.stdin` is
+   * empty except for the generator `stdin`. The hook `publishing` does not see the caller's `AsyncLocalStorage`.
+   * `--max-old-space-size` applies to each thread.
+   *
+   * A thread that dies is replaced, after 0.25 to 10 seconds. The new one reads your code and your rc file again. An app with data
+   * in memory stops instead. `stop` ends the thread, with the timers and connections of your module. Called on the thread, it never returns.
+   * Health checks and metrics that speak of the main thread mean the app's thread. That thread can call a second app only if your
+   * program has started it first.
    */
   readonly ownThread?: string | URL | false | undefined;
-  /** Set it to false if the app should listen to no signal. Then call `stop` yourself. Default true. */
+  /**
+   * Set it to false if the app should listen to no signal. Then call `stop` yourself. Default true.
+   *
+   * If nobody else listens, SIGTERM, SIGINT or a closed terminal stops the app and ends the process. A second SIGINT ends it at
+   * once, and so does any other SIGHUP.
+   *
+   * If you listen to SIGTERM, the app serves your calls until `stop`, and leaves other work to the next process.
+   *
+   * If you listen only to SIGINT, all work continues, so a script can finish its queue. The app then stops once nothing of your
+   * program keeps the process alive. What your handlers and plugins keep open counts as your program's, unless you pass it to
+   * `markAsOwn`. So do the connections of `sql` and `outbox`, the generator `stdin`, a Kafka login that expires, and a followed
+   * file on Windows. With those, call `stop`.
+   */
   readonly signals?: boolean | undefined;
 }
 

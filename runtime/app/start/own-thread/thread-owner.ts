@@ -173,7 +173,7 @@ export class ThreadOwner implements ThreadCalls, OwnThread {
   }
 
   async #inTime(importing: Promise<ImportedApp>): Promise<ImportedApp> {
-    for (let wasStarting = false; !(await settlesWithin(importing, IMPORT_MS)); ) {
+    for (let wasStarting = false; !(await settlesWithin(importing, IMPORT_MS));) {
       // An awaited `app.get()` waits for the start, which may have to restore a backup.
       const isStarting = this.#app?.isRunning === true && !this.#hasOwner;
       if (!isStarting && !wasStarting) {

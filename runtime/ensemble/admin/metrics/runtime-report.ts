@@ -84,7 +84,7 @@ export interface RuntimeReport {
   readonly findings?: readonly JudgedFinding[];
 }
 
-/** An operator, or a step of a definition. */
+/** An operator, or a step of a stream. */
 export interface StepReport {
   readonly name: string;
   readonly in: number;

@@ -142,7 +142,7 @@ export class ClientOffsets {
   /** Notes since when the group has no members; null: it has some. Nothing happens for one without offsets. */
   async setEmptySince(group: string, emptySinceMs: number | null): Promise<void> {
     const path = groupRootPath(group);
-    for (let isSet = false; !isSet; ) {
+    for (let isSet = false; !isSet;) {
       const found = await this.#znodes.read(path);
       if (found === null) return;
       const data = jsonBytes({ emptySinceMs });

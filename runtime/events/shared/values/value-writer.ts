@@ -79,11 +79,16 @@ export class ValueWriter {
   /** Like `deleteSubtree`. The records follow afterwards: readers ignore that of a deleted znode. */
   async deleteSubtree(root: string, batch = WINDOW): Promise<number> {
     const paths = listPaths(await readSubtree(this.#client, root), root).reverse();
+    await this.deletePaths(paths, batch);
+    return paths.length;
+  }
+
+  /** Deletes those that exist, in this order. @throws EnsembleError NOT_EMPTY for one whose child is not before it */
+  async deletePaths(paths: readonly string[], batch = WINDOW): Promise<void> {
     await deletePaths(this.#client, paths, batch);
     await deletePaths(this.#client, paths.map(recordPathOf), batch).catch(
-      this.#ifRefused(root, NOT_CLEARED, undefined),
+      this.#ifRefused(paths.at(-1) ?? '/', NOT_CLEARED, undefined),
     );
-    return paths.length;
   }
 
   async multi(ops: readonly TransactionOp[], { signal }: CallOptions = {}): Promise<readonly TransactionResult[]> {

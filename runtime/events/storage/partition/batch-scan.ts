@@ -214,7 +214,7 @@ export class BatchScan {
     const at = this.#chunk.load(position, end - position);
     if (at === null) return false;
     const bytes = this.#chunk.bytes.subarray(at, at + end - position);
-    for (let from = 0; from < bytes.length; ) {
+    for (let from = 0; from < bytes.length;) {
       const to = Math.min(from + SECTOR_BYTES - ((position + from) % SECTOR_BYTES), bytes.length);
       const isMissing = bytes.subarray(from, to).every((byte) => byte === 0);
       if (isMissing && (from > 0 || to >= LENGTH_AT + 4 || !this.#mayFollow(bytes))) return true;
@@ -229,7 +229,7 @@ export class BatchScan {
 
   /** Where the next whole batch begins, which is then in the chunk; null if no whole batch follows. */
   #search(from: number): number | null {
-    for (let position = from; position + BATCH_HEADER_SIZE <= this.#end; ) {
+    for (let position = from; position + BATCH_HEADER_SIZE <= this.#end;) {
       const at = this.#chunk.load(position, BATCH_HEADER_SIZE);
       if (at === null) {
         position = (Math.floor(position / PAGE_BYTES) + 1) * PAGE_BYTES;

@@ -98,7 +98,7 @@ export abstract class RewritePass {
     const memory = new ScanMemory();
     const scan = segment.scan(0, CHUNK_BYTES, { memory });
     try {
-      for (let from = segment.baseOffset, epoch = 0; from < segment.endOffset; ) {
+      for (let from = segment.baseOffset, epoch = 0; from < segment.endOffset;) {
         const found = scan.next();
         if (found?.type === 'batch') {
           from = scan.nextOffset;

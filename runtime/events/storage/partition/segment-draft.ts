@@ -58,7 +58,7 @@ export class SegmentDraft {
     this.#index.note(header, this.bytes);
     this.#endOffset = nextOffsetOf(header);
     this.#maxTimeMs = Math.max(this.#maxTimeMs, latestTimeIn(header));
-    for (let at = 0; at < batch.length; ) {
+    for (let at = 0; at < batch.length;) {
       const copied = batch.copy(this.#waiting, this.#waitingBytes, at);
       at += copied;
       this.#waitingBytes += copied;

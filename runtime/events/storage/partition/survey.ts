@@ -150,7 +150,7 @@ export function* partsOf(
     chunkBytes: SCAN_CHUNK_BYTES,
   });
   try {
-    for (let first = baseOffset; isOpenEnded || first < endOffset; ) {
+    for (let first = baseOffset; isOpenEnded || first < endOffset;) {
       const { position } = scan;
       const found = scan.next();
       if (found?.type === 'batch') {

@@ -144,7 +144,7 @@ function unpackSnappy(bytes: Buffer, bytesMax: number): Buffer {
   if (!bytes.subarray(0, SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC)) return unpackSnappyBlock(bytes, bytesMax);
   const parts: Buffer[] = [];
   let left = bytesMax;
-  for (let at = SNAPPY_HEADER.length; at < bytes.length; ) {
+  for (let at = SNAPPY_HEADER.length; at < bytes.length;) {
     const length = bytes.readInt32BE(at);
     const end = at + 4 + length;
     if (length < 0 || end > bytes.length) throw new RangeError(`a block of ${length} bytes is cut off`);

@@ -99,7 +99,7 @@ function packBlock(input: Buffer): Buffer {
   const table = new Uint16Array(1 << HASH_BITS);
   let out = 0;
   let literalFrom = 0;
-  for (let at = 1; at <= input.length - LAST_MATCH; ) {
+  for (let at = 1; at <= input.length - LAST_MATCH;) {
     const word = input.readInt32LE(at);
     const slot = Math.imul(word, HASH_FACTOR) >>> (32 - HASH_BITS);
     const candidate = table[slot] as number;

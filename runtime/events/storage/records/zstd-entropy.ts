@@ -103,7 +103,7 @@ export function readFseTable(
   const log = read(4) + 5;
   if (log > logMax) throw new RangeError('a table is too large');
   const shares: number[] = [];
-  for (let left = 1 << log; left > 0; ) {
+  for (let left = 1 << log; left > 0;) {
     // Values up to left + 1; the smallest ones take one bit less.
     const count = highestBit(left + 1) + 1;
     const short = (1 << count) - 2 - left;
@@ -115,7 +115,7 @@ export function readFseTable(
     } else if (value >= half) value -= short;
     shares.push(value - 1);
     left -= Math.abs(value - 1);
-    for (let zeros = value === 1 ? 3 : 0; zeros === 3; ) {
+    for (let zeros = value === 1 ? 3 : 0; zeros === 3;) {
       zeros = read(2);
       for (let index = 0; index < zeros; index++) shares.push(0);
     }

@@ -96,7 +96,7 @@ function unpackFrame(bytes: Buffer, begin: number, output: UnpackedBytes): numbe
     tables: { literals: null, distance: null, match: null },
     recent: [1, 4, 8],
   };
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const header = bytes.readUIntLE(at, 3);
     isLast = (header & 1) === 1;
     at = unpackBlock(bytes, at + 3, { type: (header >>> 1) & 3, size: header >>> 3 }, state, output);

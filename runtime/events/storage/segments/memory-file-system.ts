@@ -14,7 +14,7 @@ class MemoryFile {
 
   read(target: Uint8Array, offset: number, length: number, position: number): number {
     const count = Math.max(Math.min(length, this.size - position), 0);
-    for (let done = 0; done < count; ) {
+    for (let done = 0; done < count;) {
       const { page, at, part } = this.#pageOf(position + done, count - done);
       target.set(page.subarray(at, at + part), offset + done);
       done += part;
@@ -23,7 +23,7 @@ class MemoryFile {
   }
 
   write(source: Uint8Array, offset: number, length: number, position: number): number {
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const { page, at, part } = this.#pageOf(position + done, length - done);
       page.set(source.subarray(offset + done, offset + done + part), at);
       done += part;

@@ -51,7 +51,7 @@ function unpack(packed: Buffer, size: number, compression: 'gzip' | 'snappy'): B
 function unsnap(packed: Buffer): Buffer {
   const parts: Buffer[] = [];
   let bytes = 0;
-  for (let at = 0; at < packed.length && bytes <= BATCH_BODY_BYTES_MAX; ) {
+  for (let at = 0; at < packed.length && bytes <= BATCH_BODY_BYTES_MAX;) {
     const end = at + SIZE_BYTES + packed.readUInt32BE(at);
     const block = decodeBlock(packed.subarray(at + SIZE_BYTES, end), BLOCK_BYTES);
     parts.push(block);

@@ -143,7 +143,7 @@ class Conversion {
     const fd = files.open(path, 'read');
     try {
       const scan = new SegmentScan({ files, fd, position: SEGMENT_HEADER_SIZE, end: segment.bytes });
-      for (let turnAt = BYTES_PER_TURN; draft.endOffset < segment.endOffset; ) {
+      for (let turnAt = BYTES_PER_TURN; draft.endOffset < segment.endOffset;) {
         const found = scan.next();
         if (found === null || (found.type === 'batch' && found.header.firstOffset >= segment.endOffset)) break;
         const fault = found.type === 'damage' ? found.reason : this.#add(found, draft);

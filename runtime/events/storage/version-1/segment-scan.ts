@@ -71,7 +71,7 @@ export class SegmentScan {
 
   /** Where the next batch begins, or the end. */
   #search(from: number): number {
-    for (let position = from; position + BATCH_HEADER_SIZE <= this.#end; ) {
+    for (let position = from; position + BATCH_HEADER_SIZE <= this.#end;) {
       const at = this.#chunk.load(position, BATCH_HEADER_SIZE);
       if (at === null) {
         position = (Math.floor(position / PAGE_BYTES) + 1) * PAGE_BYTES;

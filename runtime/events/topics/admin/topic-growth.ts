@@ -83,7 +83,7 @@ async function hasReadHere(znodes: EventZnodes, group: string, topic: string): P
 
 /** The operators' entries and the open decisions in a pipeline's state topic. Each `read` continues where the last one has ended. */
 export class GrowthObstacles {
-  readonly #decisions = new Set<string>();
+  readonly #decisions = new Map<string, string>();
   readonly #live = new Set<string | undefined>();
   readonly #next = new Map<number, number>();
 
@@ -159,7 +159,7 @@ export async function growTopic(znodes: EventZnodes, { topic, settings, id, part
   for (const group of await groupsOf(znodes, topic))
     await createAll(znodes, await offsetsOf(znodes, { group, topic, added }));
   const data = encodeTopic({ settings: { ...settings, partitions }, id });
-  for (let isSet = false; !isSet; ) {
+  for (let isSet = false; !isSet;) {
     const found = await znodes.read(path);
     isSet = (await znodes.commit([{ type: 'set', path, data, version: found?.version ?? -1 }])) === 'committed';
   }
@@ -181,7 +181,7 @@ async function createAll(
   znodes: EventZnodes,
   wanted: readonly { readonly path: string; readonly data: Uint8Array }[],
 ): Promise<void> {
-  for (let at = 0; at < wanted.length; ) {
+  for (let at = 0; at < wanted.length;) {
     const some = wanted.slice(at, at + PARTITIONS_MAX);
     const there = await Promise.all(some.map(({ path }) => znodes.read(path)));
     const ops = some.flatMap((znode, index): ZnodeOp[] =>

@@ -29,11 +29,21 @@ export interface ConsumerOptions {
   /**
    * `manual` commits a delivery when you call its `ack`. `auto` commits it when you take the next one. A loop has the default
    * `auto`. A subscriber has to choose.
+   *
+   * After `close()`, a seek or a rebalance, `ack` commits nothing, so the group may get the event again. The event at
+   * which you leave a loop comes again too.
+   *
+   * With `auto`, the observable commits each event as it emits it, so a stop or a crash loses those that wait in an
+   * asynchronous operator.
    */
   readonly ack?: 'auto' | 'manual';
   /** With `ack: 'manual'`, delivery pauses while this many events are unacknowledged. Default 256. */
   readonly unackedMax?: number;
-  /** How long a stop waits for the events that you are working on. Default 10,000. */
+  /**
+   * How long a stop waits for the events that you are working on. Default 10,000.
+   *
+   * A rebalance waits as long for `consume`. After that, the call's signal aborts, and the group gets the event again.
+   */
   readonly stopTimeoutMs?: number;
   /**
    * Called for an event that does not match the topic's definition; the event is then skipped. By default, the consumer
@@ -77,6 +87,7 @@ export function checkConsumerOptions(options: ConsumerOptions): void {
   const { ack = 'auto', unackedMax = PULL_MAX, stopTimeoutMs = 0 } = options;
   if (ack !== 'auto' && ack !== 'manual')
     throw new TypeError(`ack: expected "auto" or "manual", found ${JSON.stringify(ack)}`);
+  if (options.from !== undefined) checkPlace('from', options.from);
   checkWhole('unackedMax', unackedMax, [1, UNACKED_MAX]);
   checkWhole('stopTimeoutMs', stopTimeoutMs, [0, TIMER_MAX_MS]);
 }
@@ -92,11 +103,20 @@ export function checkConsume(options: ConsumeOptions<ConsumeBatch | undefined>, 
   if (typeof options?.group !== 'string') throw new TypeError("consume: expected options such as { group: 'report' }");
   if (typeof work !== 'function') throw new TypeError('consume: expected a function as the third argument');
   const { concurrency = 1, batch = { max: 1, ms: 0 }, stopTimeoutMs = 0 } = options;
+  if (options.from !== undefined) checkPlace('from', options.from);
   checkOptionNames('the batch of consume', batch, ['max', 'ms']);
   checkWhole('stopTimeoutMs', stopTimeoutMs, [0, TIMER_MAX_MS]);
   checkWhole('concurrency', concurrency, [1, UNACKED_MAX]);
   checkWhole('batch.max', batch?.max, [1, Math.floor(UNACKED_MAX / concurrency)]);
   checkWhole('batch.ms', batch.ms, [0, TIMER_MAX_MS]);
+}
+
+/** Anything else would count as a time that no event has, and skip the whole topic. @throws TypeError */
+export function checkPlace(name: string, place: TopicPlace): void {
+  if (place === 'start' || place === 'end') return;
+  const [[key, value] = [], ...others] = Object.entries(place ?? {}).filter(([, one]) => one !== undefined);
+  if (others.length === 0 && (key === 'offset' || key === 'timeMs') && Number.isFinite(value)) return;
+  throw new TypeError(`${name}: expected "start", "end", { offset } or { timeMs }, found ${JSON.stringify(place)}`);
 }
 
 function checkWhole(name: string, value: number, [min, max]: readonly [number, number]): void {

@@ -23,7 +23,7 @@ import { monotonicMs } from '../../../kit/clock.ts';
 import { raceAbort, settlesWithin } from '../../../kit/race-abort.ts';
 import { observable, Observable as RxObservable } from '../../../kit/rxjs.ts';
 import { Acks } from './acks.ts';
-import { type ConsumerOptions, PULL_MAX, STALL_MS, STOP_TIMEOUT_MS } from './consumer-options.ts';
+import { type ConsumerOptions, checkPlace, PULL_MAX, STALL_MS, STOP_TIMEOUT_MS } from './consumer-options.ts';
 import type { DeliverySource } from './delivery-source.ts';
 import type { OpenConsumers } from './open-consumers.ts';
 import { Readers } from './readers.ts';
@@ -201,10 +201,11 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   }
 
   /** Moves the group to another position, in one partition or in all of them. */
-  seek(to: TopicPlace, partition?: number): Promise<void> {
+  async seek(to: TopicPlace, partition?: number): Promise<void> {
+    checkPlace('seek', to);
     void this.#settleHandled();
     this.#seeks += 1;
-    return this.#source.seek(to, partition);
+    await this.#source.seek(to, partition);
   }
 
   [Symbol.asyncIterator](): AsyncGenerator<Item> {

@@ -3,6 +3,7 @@
 import type { TopicBounds } from '../../../../core/hooks/merge-access.ts';
 import type { TopicReader } from '../../../../core/hooks/topic-access.ts';
 import { decodedBytes, type LoggedEvent, PIECE_BYTES_MAX, readEvents } from '../batches.ts';
+import { countEvents } from '../event-count.ts';
 import { offsetAtPlace } from '../groups/place.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
@@ -18,6 +19,8 @@ export function topicReader(topic: TopicLog): TopicReader {
   };
 }
 
+const COUNTED_BYTES = 1 << 20;
+
 export function topicBounds(topic: TopicLog): TopicBounds {
   const endOf = async (partition: Partition): Promise<number> => {
     const end = await partition.writtenEnd();
@@ -27,6 +30,8 @@ export function topicBounds(topic: TopicLog): TopicBounds {
   return {
     extent: async () => ({ topicId: topic.id, ends: await Promise.all(topic.partitions.map(endOf)) }),
     startOf: (partition) => topic.partition(partition).latestStart(),
+    countFrom: async (partition, offset) =>
+      (await countEvents(topic.partition(partition), offset, { bytes: COUNTED_BYTES })).events,
     watch(listener, signal) {
       for (const partition of topic.partitions)
         signal.addEventListener('abort', partition.watchToRead(listener), { once: true });

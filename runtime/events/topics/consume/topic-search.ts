@@ -180,7 +180,7 @@ class BackwardCursor {
   async *#read(first: number, signal: AbortSignal): AsyncGenerator<Iterator<LoggedEvent>> {
     const { topic, index: partition } = this.partition;
     const { bytesMax, onProblem } = this.#options;
-    for (let from = first; from < this.#end; ) {
+    for (let from = first; from < this.#end;) {
       const reply = await this.partition.read(from, Math.min(bytesMax, 256 << 10));
       signal.throwIfAborted();
       if (reply === null) throw new Error(`topic ${topic} was closed while it was read`);

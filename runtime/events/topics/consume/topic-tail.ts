@@ -25,6 +25,10 @@ export const TAIL_LAST_MAX = 10_000;
 export interface TailOptions {
   /** A place, or a number of the last events of the topic. */
   readonly from: StartPosition | { readonly last: number };
+  /** It ends before this place. Default: the end. */
+  readonly to?: StartPosition | undefined;
+  /** Only events with this key. `last` then counts those. */
+  readonly key?: string | undefined;
   /** Default: all. */
   readonly partition?: number | undefined;
   /** Whether it waits for new events. Default false. */
@@ -53,7 +57,7 @@ export type TailPiece = TailedEvent | TailProblem;
 
 /** @throws RangeError for an unknown partition, or too many last events; Error if the topic is closed meanwhile */
 export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGenerator<TailPiece> {
-  const { from, partition, follow = false, signal } = options;
+  const { from, to = 'end', key, partition, follow = false, signal } = options;
   const chosen = partition === undefined ? [...topic.partitions] : [topic.partition(partition)];
   const partitions = chosen.filter(({ stoppedFor }) => stoppedFor === null);
   const problems = chosen.flatMap(({ index, stoppedFor }) =>
@@ -62,11 +66,11 @@ export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGe
   for (const problem of problems) yield { type: 'problem', problem };
   if (partitions.length === 0) return;
   const bytes = Math.max(READ_BYTES_MIN, Math.floor(READ_BYTES / partitions.length));
-  const starts = await startsOf(partitions, { from, bytes, signal });
-  await Promise.all(partitions.map((one) => one.visibleEnd()));
+  const ends = await Promise.all(partitions.map((one) => offsetAtPlace(one, to)));
+  const starts = await startsOf(partitions, { from, ends, key, bytes, signal });
   const cursors = partitions.map((one, index) => {
-    const start = starts[index] ?? one.highWater;
-    return new TailCursor(one, { start, end: follow ? Infinity : one.highWater, bytes });
+    const end = ends[index] ?? one.highWater;
+    return new TailCursor(one, { start: starts[index] ?? end, end: follow ? Infinity : end, bytes });
   });
   let known = topic.partitions.length;
   const hasGrown = (): boolean => follow && partition === undefined && known < topic.partitions.length;
@@ -78,7 +82,7 @@ export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGe
       const earliest = earliestOf(cursors);
       if (earliest !== null) {
         const piece = await takePiece(earliest);
-        if (piece !== null) yield piece;
+        if (piece !== null && (piece.type === 'problem' || hasKey(piece, key))) yield piece;
       } else if (!follow) return;
       else if (partitions.some(({ isClosed }) => isClosed)) throw new Error(`topic ${topic.name} was closed`);
       else await untilMore(cursors, hasGrown, signal);
@@ -86,6 +90,10 @@ export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGe
   } finally {
     for (const cursor of cursors) cursor.unload();
   }
+}
+
+function hasKey(event: TailedEvent, key: string | undefined): boolean {
+  return key === undefined || event.key === key;
 }
 
 /** Null: the event had to be fetched again, and is not taken yet. */
@@ -144,42 +152,50 @@ function untilMore(cursors: readonly TailCursor[], hasGrown: () => boolean, sign
 
 interface StartOffsetsRequest {
   readonly from: TailOptions['from'];
+  /** In the order of the partitions. */
+  readonly ends: readonly number[];
+  readonly key: string | undefined;
   readonly bytes: number;
   readonly signal: AbortSignal;
 }
 
 async function startsOf(
   partitions: readonly Partition[],
-  { from, bytes, signal }: StartOffsetsRequest,
+  { from, ends, key, bytes, signal }: StartOffsetsRequest,
 ): Promise<readonly number[]> {
   if (typeof from === 'string' || !('last' in from)) {
     return await Promise.all(partitions.map((partition) => offsetAtPlace(partition, from)));
   }
   const { last } = from;
-  await Promise.all(partitions.map((partition) => partition.visibleEnd()));
   if (last > TAIL_LAST_MAX)
     throw new RangeError(`the last ${last} events are more than ${TAIL_LAST_MAX}: give a start position`);
   const newest = new NewestPositions(last);
   for (const [index, partition] of partitions.entries()) {
     // Transactions and compaction leave offsets without an event, so read further back until there are enough.
-    let end = partition.highWater;
+    let end = ends[index] ?? 0;
     for (let span = last, found = 0; found < last && end > partition.start && !signal.aborted; span *= 2) {
       const start = Math.max(partition.start, partition.jumps.back(end, span));
-      found += await gather(newest, index, new TailCursor(partition, { start, end, bytes }));
+      found += await gather(newest, new TailCursor(partition, { start, end, bytes }), { index, key });
       end = start;
     }
   }
   const starts = newest.firstOffsets();
-  return partitions.map(({ highWater }, index) => starts.get(index) ?? highWater);
+  return ends.map((end, index) => starts.get(index) ?? end);
 }
 
 /** Adds the positions of a cursor's events, and returns their number. Unreadable ones are reported when they are read again. */
-async function gather(newest: NewestPositions, index: number, cursor: TailCursor): Promise<number> {
+async function gather(
+  newest: NewestPositions,
+  cursor: TailCursor,
+  { index, key }: { readonly index: number; readonly key: string | undefined },
+): Promise<number> {
   let count = 0;
   for (await cursor.fill(); cursor.headMs !== null; await cursor.fill()) {
     if (cursor.takeProblem() !== null) continue;
-    const { offset, timeMs } = cursor.take();
-    newest.add({ index, offset, timeMs });
+    // Only a key needs the event itself.
+    const found = key === undefined ? cursor.take() : await takePiece(cursor);
+    if (found === null || 'problem' in found || ('key' in found && found.key !== key)) continue;
+    newest.add({ index, offset: found.offset, timeMs: found.timeMs });
     count += 1;
   }
   return count;

@@ -126,7 +126,7 @@ export class DuplicateFilter {
     const [nowMs, elapsedMs] = [this.#clock.now(), this.#clock.elapsedMs()];
     const known = new SendOutcome();
     known.settle();
-    for (let from = Math.max(byTime ?? end, partition.jumps.back(end, prints?.idsMax ?? countMax), 0); from < end; ) {
+    for (let from = Math.max(byTime ?? end, partition.jumps.back(end, prints?.idsMax ?? countMax), 0); from < end;) {
       const reply = await partition.read(from, SCAN_BYTES);
       if (reply === null || reply.next <= from) return;
       const events = readEvents(reply, { ...placeOf(partition), from, onProblem: () => undefined });

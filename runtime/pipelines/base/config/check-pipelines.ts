@@ -271,7 +271,7 @@ function threadProblems(pipeline: CheckedPipeline): readonly Omit<ConfigProblem,
   }
   const threads = stepThreadsOf(pipeline);
   if (threads === 0 || config.operators.every(isImportable)) return [];
-  const expected = `0, because no thread can import ${config.name}: pass { file: import.meta.url } to definePipeline, and export the definition`;
+  const expected = `0, because no thread can import ${config.name}: pass { file: import.meta.url } to definePipeline, and export the stream`;
   return [{ key: 'threads', expected, found: String(threads) }];
 }
 
@@ -295,8 +295,7 @@ async function checkFlow({ config, origin }: AssembleOptions, checked: readonly 
   const pipelines = checked.map((one) => one.config);
   // `config lint` continues after a plugin has failed to load.
   const isWhole = checked.length === config.pipelines.length && checked.every(hasAllOperators);
-  const hasFlow = (one: PipelineConfig) =>
-    definedSteps(one) === null && one.operators.length + outputsOf(one).length > 0;
+  const hasFlow = (one: PipelineConfig) => one.operators.length + outputsOf(one).length > 0;
   if (!isWhole || !pipelines.some(hasFlow)) return;
   const { flowWarnings } = await import('../../../../core/events/plan/config-warnings.ts');
   const problems = flowWarnings(pipelines, config.topics).flatMap(({ code, key, message, isSure }) =>

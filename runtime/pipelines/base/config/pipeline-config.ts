@@ -159,13 +159,13 @@ export const PIPELINE_SETTINGS = {
   handler: optional(step(HANDLER_SETTINGS)),
   /** Batching and failure settings, for operators without a handler. */
   handling: derived(written(HANDLING_SETTINGS)),
-  /** For a pipeline from `definePipeline`: how many worker threads share its partitions. 0: its steps run on the app's thread. Default: that of its definition, or else 0. */
+  /** For a stream: how many worker threads share its partitions. 0: its steps run on the app's thread. Default: the stream's own option, or else 0. */
   threads: derived(number({ min: 0, max: 64, whole: true })),
   /** With `threads`: a thread is replaced if one event or result blocks it for this long. Default: 30000. */
   stepTimeoutMs: derived(number({ min: 500, max: 2 ** 31 - 1, whole: true })),
   /**
    * Maximum events that are delivered but not yet committed. `null`: 4 per concurrent call, or twice `batchMax` with `batchWaitMs`;
-   * at least 1024 and at most 25000, or 4096 for operators without a handler, and more for a definition's backlog.
+   * at least 1024 and at most 25000, or 4096 for operators without a handler, and more for a stream's backlog.
    */
   inFlightMax: optional(number({ min: 1, max: 1_000_000, whole: true })),
   /** What the generator does when the topic is full. Dropped events are counted. */

@@ -44,7 +44,7 @@ async function* merged(parts: readonly Part[]): AsyncGenerator<CheckpointedEvent
     next.then(note, note);
   };
   for (const part of parts) ask(part);
-  for (let open = parts.length; open > 0; ) {
+  for (let open = parts.length; open > 0;) {
     if (settled.length === 0) await new Promise<void>((resolve) => (wake = resolve));
     for (const [part, next] of settled.splice(0)) {
       const { done, value } = await next;

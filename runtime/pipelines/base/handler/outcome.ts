@@ -38,7 +38,7 @@ export interface OperatorBatch {
   /** Their state, which is committed or rolled back with the result. */
   readonly staged?: StagedState;
   readonly changes?: BatchChanges;
-  /** From a worker thread, which has decoded the events: their times. NaN stands for none. */
+  /** If the operators have emitted: the times of their inputs, so that nothing decodes those again. NaN stands for none. */
   readonly inputTimes?: Float64Array | undefined;
   /** The values of `keep`. */
   readonly kept?: KeptChanges | undefined;

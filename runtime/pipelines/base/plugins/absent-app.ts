@@ -23,7 +23,7 @@ const METHODS: Readonly<Record<keyof typeof RESULTS, string>> = {
     historyOf erase reprocess advanceTime get set lock consumer client peek peekUntil peekRuns peekRunCounts peekAbsent peekAbsentKey pauseAbsent
     commandRun commandRuns removeRuns backfill`,
   observable: 'events consume stateOf$ states$ stream watch leader members peek$ peekChanges$',
-  list: 'states tasks entries',
+  list: 'states tasks entries read',
   response: 'streamResponse',
   route: 'page',
 };

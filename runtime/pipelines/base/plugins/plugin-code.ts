@@ -228,7 +228,7 @@ function editedAmong(files: SourceFiles): ReadonlySet<string> {
     const isEdited = known !== undefined && (known.hasFailed || known.digest !== file.digest);
     if (isEdited || hasNewerImport) edited.add(url);
   }
-  for (let before = -1; before < edited.size; ) {
+  for (let before = -1; before < edited.size;) {
     before = edited.size;
     for (const [url, file] of files) if (leadsToEdited(file)) edited.add(url);
   }

@@ -15,6 +15,7 @@ import { createRequire, isBuiltin } from 'node:module';
 import { isAbsolute, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
+import { mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import type { Path } from '../../../../core/events/plan/secrets.ts';
 import type { ConfiguredPlugin, Plugin } from '../../../../core/hooks/define.ts';
 import { type Deadline, HookTable, type StepKind, type StepTable } from '../../../../core/hooks/plugin-hooks.ts';
@@ -108,7 +109,8 @@ export class PluginLoader {
     const name = await this.#upToDate(known, use, place);
     this.#used.add(name);
     if (table.kind === 'propagator') this.#lasting.add(name);
-    return table.pluginOf(name) === null ? null : name;
+    // A merge that its definition may not need has another name, so that it hides no built-in generator.
+    return [name, mergedTopicOf(name)].find((one) => table.pluginOf(one) !== null) ?? null;
   }
 
   /** By name, in load order. */
@@ -178,7 +180,9 @@ export class PluginLoader {
     const other = this.#plugins.get(name);
     if (other !== undefined) {
       const isTaken = this.#lasting.has(name) || this.#used.has(name) || this.#before.plugins.get(name) !== other;
-      if (isTaken) throw new PluginError(name, 'load', new Error(`${specifier} is a second plugin of this name`));
+      const advice = 'Streams, handlers and built-in plugins cannot share a name, so rename yours';
+      if (isTaken)
+        throw new PluginError(name, 'load', new Error(`${specifier} is a second plugin of this name. ${advice}`));
       this.#setAside(name);
     }
     try {
@@ -370,7 +374,7 @@ type Requirements = Pick<Plugin, 'engine' | 'requires'>;
 
 /**
  * Checks whether a plugin may be loaded: it must support this version of Threadkeeper, and the plugins that it requires must
- * have been loaded before it. Ranges are npm's (`^0.1.0`, `>=1 <3`, `*`); a pre-release of a version counts as that version.
+ * have been loaded before it. Ranges are npm's (`^0.2.0`, `>=1 <3`, `*`); a pre-release of a version counts as that version.
  * @throws Error that says what is missing, and which version is there instead
  */
 export function checkRequirements(

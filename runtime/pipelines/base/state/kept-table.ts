@@ -3,8 +3,14 @@
 import type { Observable } from 'rxjs';
 import type { EntriesRange, EntryPage } from '../../../../core/events/entries/stored-entries.ts';
 import { type KeptTableOutline, placeOfKey, storedKeyOf } from '../../../../core/events/state/kept-values.ts';
-import { checkString, type StatePage, type StatePageRequest } from '../../../../core/events/state/state-pages.ts';
+import {
+  checkString,
+  type PageRequest,
+  type StatePage,
+  type StatePageRequest,
+} from '../../../../core/events/state/state-pages.ts';
 import type { StatesItem } from '../../../../core/events/state/state-updates.ts';
+import { type KeyRange, pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { withCode } from '../../../../core/kit/errors.ts';
 import { tableNameOf } from '../../../../core/kit/table-names.ts';
 import { filter, map } from '../../../kit/rxjs.ts';
@@ -35,6 +41,20 @@ export class KeptTable {
     if (this.outline === null) return key;
     checkString(key, 'key');
     return storedKeyOf(this.outline.name, key);
+  }
+
+  /** The stored keys of a page. @param after  a stored key */
+  rangeOf({ prefix, after, limit }: PageRequest): KeyRange {
+    return pageRange({ prefix: this.storedKeyOf(prefix), after, limit });
+  }
+
+  /** How many keys of a `keep` have a value. */
+  async count(): Promise<number> {
+    const partitions = await this.all.query(({ counts }) => Object.values(counts.partitions));
+    const named = partitions.flatMap(({ tables = [] }) => tables);
+    const sum = (parts: readonly { readonly keys: number }[]) => parts.reduce((all, { keys }) => all + keys, 0);
+    const table = this.outline?.name ?? '';
+    return table === '' ? sum(partitions) - sum(named) : sum(named.filter(({ name }) => name === table));
   }
 
   async stateOf(key: string): Promise<unknown> {

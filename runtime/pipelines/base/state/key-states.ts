@@ -22,10 +22,12 @@ import {
   parseKeyRecord,
 } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
+import { isPartialRecord } from '../../../../core/events/state/partial-mark.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import {
   checkString,
   type KeyEntry,
+  PAGE_CHARS_MAX,
   type StatePage,
   type StatePageRequest,
 } from '../../../../core/events/state/state-pages.ts';
@@ -38,9 +40,6 @@ import type { PipelineStore } from './pipeline-store.ts';
 import { SelectedStates, type StatesSelection } from './selected-states.ts';
 
 const PAGE = 256;
-
-/** A page ends after so many characters, so that it fits into one response. */
-const PAGE_CHARS_MAX = 1 << 19;
 
 export interface KeyState {
   readonly key: string;
@@ -121,6 +120,7 @@ export class KeyStates {
   readonly #selected = new SelectedStates({
     read: (use) => this.#readIfReady(use),
     stateIn: (records, key) => this.stateIn(records, key),
+    isPartial: (records, key) => this.#isPartial(records.key(key)?.text ?? null),
   });
   readonly #comparisons = new SharedFeeds<unknown>((change) => copyData(change, 'shared'));
   readonly #ending = sharedAbort();
@@ -395,7 +395,7 @@ export class KeyStates {
   /** @internal Like `entries`, for any filter. Call it inside a query. */
   pageIn(
     records: KeyStore,
-    { prefix, after, limit, reverse, raw = false }: StatePageRequest & { readonly reverse?: boolean | undefined },
+    { prefix, after, limit, reverse, raw = false }: StatePageRequest,
     filter: KeyFilter,
     show: ShowKey = (_, key, record) => this.stateIn(records, key, record),
   ): StatePage {
@@ -418,6 +418,7 @@ export class KeyStates {
           state,
           timers: deletion ? [deletion.timer] : raw ? exportedTimers(record) : timers,
           ...(labels && this.#view !== KEPT_VIEW && { labels }),
+          ...(!raw && this.#isPartial(text) && { partial: true }),
           ...(raw && hasEntries() && { hasEntries: true }),
           ...(raw && hasTasks(records, key) && { hasTasks: true }),
           ...(raw && this.#view && { raw }),
@@ -426,6 +427,10 @@ export class KeyStates {
       if (chars > PAGE_CHARS_MAX) return { entries, next: key };
     }
     return { entries, next: keys.length < limit ? null : (keys.at(-1) ?? null) };
+  }
+
+  #isPartial(record: string | null): boolean {
+    return this.#view === KEPT_VIEW && isPartialRecord(record);
   }
 
   #deletionOf(records: KeyStore, key: string) {
@@ -554,7 +559,7 @@ export async function firstStates(
     return state === undefined ? [] : [{ key, state }];
   }
   const found: KeyState[] = [];
-  for (let after: string | null = null; found.length < limit; ) {
+  for (let after: string | null = null; found.length < limit;) {
     const { entries, next }: StatePage = await keys.entries({ prefix: '', after, limit: PAGE });
     for (const { key, state } of entries) if (state !== undefined) found.push({ key, state });
     if (next === null) break;

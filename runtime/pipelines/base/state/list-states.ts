@@ -12,11 +12,11 @@ import { listPages } from '../../../events/shared/list-pages.ts';
 /** @throws RangeError or TypeError for invalid options */
 export async function* listStates<State>(
   pageOf: (request: StatePageRequest) => Promise<StatePage>,
-  { where, raw, query, ...options }: StatesOptions,
+  { where, raw, query, orderBy, reverse, ...options }: StatesOptions<string>,
 ): AsyncGenerator<KeyEntry<State>, void> {
   // JSON would drop an undefined label, and select too many keys.
   if (where !== undefined) parseLabelFilter(where);
+  const pages = listPages((page) => pageOf({ ...page, where, raw, query, orderBy, reverse }), options);
   // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
-  for await (const { key, state, ...rest } of listPages((page) => pageOf({ ...page, where, raw, query }), options))
-    yield { key, state: state as State | undefined, ...rest };
+  for await (const { key, state, ...rest } of pages) yield { key, state: state as State | undefined, ...rest };
 }

@@ -20,6 +20,7 @@ interface StateReader {
   /** Returns undefined while the store loads. Each selection is listed again after that. */
   read<Result>(use: (records: KeyStore) => Result): Result | undefined;
   stateIn(records: KeyStore, key: string): unknown;
+  isPartial(records: KeyStore, key: string): boolean;
 }
 
 interface Follower {
@@ -28,13 +29,17 @@ interface Follower {
   readonly observer: Observer<StatesItem>;
 }
 
-/** A key's state at one moment, and the followers that select it. */
-interface Look {
-  readonly selecting: ReadonlySet<Follower>;
+interface Shown {
   readonly json: string | undefined;
+  readonly isPartial: boolean;
 }
 
-const UNSELECTED: Look = { selecting: new Set(), json: undefined };
+/** A key's state at one moment, and the followers that select it. */
+interface Look extends Shown {
+  readonly selecting: ReadonlySet<Follower>;
+}
+
+const UNSELECTED: Look = { selecting: new Set(), json: undefined, isPartial: false };
 
 export class SelectedStates {
   readonly #reader: StateReader;
@@ -78,7 +83,8 @@ export class SelectedStates {
       return this.#reader.read((records) => {
         selecting = withLabels(selecting, records, key);
         if (selecting.length === 0) return UNSELECTED;
-        return { selecting: new Set(selecting), json: JSON.stringify(this.#reader.stateIn(records, key)) };
+        const json = JSON.stringify(this.#reader.stateIn(records, key));
+        return { selecting: new Set(selecting), json, isPartial: this.#reader.isPartial(records, key) };
       });
     } catch (error) {
       for (const { observer } of selecting) observer.error(error);
@@ -99,22 +105,24 @@ function withLabels(followers: Follower[], records: KeyStore, key: string): Foll
 function emitChanges(key: string, before: Look, after: Look): void {
   let digest: string | undefined;
   for (const follower of new Set([...before.selecting, ...after.selecting])) {
-    const json = jsonFor(follower, after);
-    if (json === jsonFor(follower, before)) continue;
-    if (json !== undefined) digest ??= digestOf(json);
-    follower.observer.next(itemOf(key, json, digest));
+    const [old, now] = [shownTo(follower, before), shownTo(follower, after)];
+    if (now.json === old.json && now.isPartial === old.isPartial) continue;
+    if (now.json !== undefined) digest ??= digestOf(now);
+    follower.observer.next(itemOf(key, now, digest));
   }
 }
 
-function jsonFor(follower: Follower, { selecting, json }: Look): string | undefined {
-  return selecting.has(follower) ? json : undefined;
+function shownTo(follower: Follower, look: Look): Shown {
+  return look.selecting.has(follower) ? look : UNSELECTED;
 }
 
-export function itemOf(key: string, json: string | undefined, digest?: string): StatesItem {
-  if (json === undefined) return { type: 'gone', key };
-  return { type: 'state', key, state: JSON.parse(json), digest: digest ?? digestOf(json) };
+export function itemOf(key: string, shown: Shown, digest?: string): StatesItem {
+  if (shown.json === undefined) return { type: 'gone', key };
+  const mark = shown.isPartial && ({ partial: true } as const);
+  return { type: 'state', key, state: JSON.parse(shown.json), digest: digest ?? digestOf(shown), ...mark };
 }
 
-function digestOf(json: string): string {
-  return createHash('sha256').update(json).digest().toString('base64', 0, 15);
+function digestOf({ json = '', isPartial }: Shown): string {
+  const hash = createHash('sha256').update(json);
+  return (isPartial ? hash.update('partial') : hash).digest().toString('base64', 0, 15);
 }

@@ -45,7 +45,7 @@ import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { takeTurn } from '../../../kit/take-turn.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { Recounts, reportToTests, runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
@@ -61,6 +61,8 @@ const SAVE = {
   atShare: 1 / 3,
   pieceBytes: MIB / 8,
 };
+/** The indexes gather the changes of about a thousand keys. A save takes them in so many pieces. */
+const FLUSH = { pieces: 32, keys: 32 };
 /** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
 const REFRESH_MS = 3_600_000;
 const PROGRESS_MS = 5000;
@@ -145,6 +147,8 @@ export class StateMirror {
   #nextRead: Promise<void> | null = null;
   readonly #commits = new TransientSet<Promise<unknown>>();
   #saving: Promise<void> | null = null;
+  /** The last part of a save's preparation, for which large commits wait. */
+  #lastRound: Promise<void> | null = null;
   #stopTimer: (() => void) | null = null;
   #stopRefresh = (): void => {};
   #closed: Promise<void> | null = null;
@@ -251,6 +255,8 @@ export class StateMirror {
     if (this.#status === 'absent') await this.catchUp();
     while (this.#hasUnsaved(1) && this.#memory.room < 0 && this.isReady && !this.#mayFixSave(wanted))
       await this.#save();
+    // The save reports its own failure.
+    if (this.#lastRound !== null && wanted.length > FLUSH.keys) await this.#lastRound.catch(() => {});
     const records = await this.whenReady(() => this.read(asStored));
     const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
@@ -596,18 +602,28 @@ export class StateMirror {
   }
 
   async #write(): Promise<void> {
-    // Commits may add changes meanwhile, so the number of pieces is fixed.
-    let pieces = Math.floor(this.#store.unsavedBytes / SAVE.pieceBytes);
-    while (pieces-- > 0 && this.#store.prepareSave?.(SAVE.pieceBytes) === true) {
-      await takeTurn(this.#options.seams.clock);
-      // A failed read may have interrupted a change, which must not be saved.
-      if (this.#repair !== null) return;
-    }
+    await this.#prepareSave();
+    // A flood of commits adds changes faster than a save takes them, so they wait for its second round.
+    this.#lastRound = this.#prepareSave();
+    await this.#lastRound.finally(() => (this.#lastRound = null));
+    if (this.#repair !== null) return;
     this.#records.flush();
     const saved: Saved = { ...this.#position, counts: this.counts, ...STORE_FORMAT, phasesAt: this.#phasesAt };
     await this.#store.save(JSON.stringify(saved));
     this.#savedNext = saved.next;
     this.#countUnsaved();
+  }
+
+  /** Does a save's work ahead, in pieces. Commits may add changes meanwhile, so the number of pieces is fixed. */
+  async #prepareSave(): Promise<void> {
+    const { clock } = this.#options.seams;
+    const pieces = 2 * FLUSH.pieces + Math.floor(this.#store.unsavedBytes / SAVE.pieceBytes);
+    // After a failed read, a change may be incomplete, and must not be saved.
+    for (let piece = 0; piece < pieces && this.#repair === null; piece += 1) {
+      if (piece < FLUSH.pieces) this.#records.flush(FLUSH.keys);
+      else if (this.#store.prepareSave?.(SAVE.pieceBytes) !== true) return;
+      if (isTurnOver(clock)) await takeTurn(clock);
+    }
   }
 
   /** Waiting is better than working with a part of the state. */

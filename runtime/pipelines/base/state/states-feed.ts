@@ -92,7 +92,8 @@ class Lister {
     const { prefix, where } = this.#selection;
     const request = { prefix, after: listing.after, limit: PAGE_KEYS };
     const { entries, next } = this.#states.pageIn(records, request, records.filter(where));
-    for (const { key, state } of entries) this.#subscriber.next(itemOf(key, JSON.stringify(state)));
+    for (const { key, state, partial = false } of entries)
+      this.#subscriber.next(itemOf(key, { json: JSON.stringify(state), isPartial: partial }));
     listing.after = next;
     if (next !== null) return;
     this.#listing = null;

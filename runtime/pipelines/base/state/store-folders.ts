@@ -82,7 +82,7 @@ async function openFirstFree(
   folderOf: (number: number) => string,
   onDamage: (damage: Error) => void,
 ): Promise<OrderedStore> {
-  for (let number = 1, wasRemoved = false; ; ) {
+  for (let number = 1, wasRemoved = false; ;) {
     const folder = folderOf(number);
     try {
       if (!isOfTwin(folder)) return await openStore({ directory: folder, cacheBytes: storeCacheBytes() });

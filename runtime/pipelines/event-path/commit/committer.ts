@@ -37,7 +37,7 @@ import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../kit/retry.ts';
-import { isTurnOver, TURN_MS, takeTurn } from '../../../kit/take-turn.ts';
+import { countAsWork, isTurnOver, TURN_MS, takeTurn } from '../../../kit/take-turn.ts';
 import { runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
@@ -73,7 +73,9 @@ import { LeftError, Outbox } from './outbox.ts';
 /** A transaction changes at most this many znodes, unless a single commit has more. All effects on one znode become one write. */
 const GROUP_ZNODES_MAX = 500;
 /** Between these bounds, the time that a transaction takes of this thread decides how many commits it has. */
-const GROUP_COMMITS = { min: 64, max: 4096 };
+const GROUP_COMMITS = { min: 32, max: 4096 };
+/** The store's indexes gather changes, so the first transactions after a save look far cheaper than those that follow. */
+const GROUP_CAUTION = { first: 128, growth: 1.25 };
 /** So many records of operators take a turn to build, and another to encode. The host gets in before each (E374). */
 const LARGE_RECORDS = 1000;
 
@@ -146,7 +148,9 @@ export class Committer implements Commits, HeldCommits {
   readonly #queue = new CommitQueue((commit) => this.#keysOf(commit));
   /** Null until a result emits to a durable topic without `prepare`. */
   #outbox: Outbox | null = null;
-  readonly #groupSize = new PieceSize(GROUP_COMMITS.min);
+  readonly #groupSize: PieceSize;
+  /** It rises a little with each slower write. */
+  #fastestWriteMs = Infinity;
   /** Orders each key's publishes that happen outside the transaction. Later commits of the key wait for them; other keys do not. */
   readonly #publishing = new SerialQueues<unknown>();
   /** How many times each commit was rejected and tried again. */
@@ -164,6 +168,7 @@ export class Committer implements Commits, HeldCommits {
 
   constructor(options: CommitterOptions) {
     this.#options = options;
+    this.#groupSize = new PieceSize(GROUP_COMMITS.min, options.seams.clock.isVirtual ? {} : GROUP_CAUTION);
     this.#parts = new CommitParts(options.parts);
     this.index = new IndexMoves(options);
     this.patience = new Patience(options.retry, options.seams.clock);
@@ -348,6 +353,7 @@ export class Committer implements Commits, HeldCommits {
       times.sentMs = seams.clock.elapsedMs();
       await writer.apply(znodes, { publishes: [...publishes, ...stored], settles, guards: [...guards], isCurrent });
       times.writtenMs = seams.clock.elapsedMs();
+      if (group.length >= GROUP_COMMITS.min) countAsWork(seams.clock);
     };
     const release = room.claim(group, records);
     this.#publishes = publishes;
@@ -451,11 +457,13 @@ export class Committer implements Commits, HeldCommits {
 
   /**
    * The store takes a transaction in one piece, and the host's requests wait meanwhile (E374). With a slow disk or broker, small
-   * transactions would leave this thread idle, so a piece may also take half as long as its write.
+   * transactions would leave this thread idle, so a piece may also take half as long as a write. Only the fastest recent write
+   * counts: a response also waits for this thread, so long pieces would excuse longer ones.
    */
   #resizeGroups(commits: number, { sentMs, writtenMs }: Record<'sentMs' | 'writtenMs', number>): void {
     const tookMs = this.#options.seams.clock.elapsedMs() - writtenMs;
-    this.#groupSize.onDone(commits, { tookMs, allowedMs: Math.max(TURN_MS, (writtenMs - sentMs) / 2) });
+    this.#fastestWriteMs = Math.min(writtenMs - sentMs, this.#fastestWriteMs + 0.1);
+    this.#groupSize.onDone(commits, { tookMs, allowedMs: Math.max(TURN_MS, this.#fastestWriteMs / 2) });
   }
 
   // A commit that is refused or discarded

@@ -2,7 +2,7 @@
 
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
-import { nextOf, withoutRanges } from '../../../../core/events/records/event-range.ts';
+import { nextOf, OpenedEvent, withoutRanges } from '../../../../core/events/records/event-range.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { EmittedTimes } from '../../../../core/events/time/emitted-times.ts';
 import type { Call, TimeHabits } from '../../../../core/events/time/time-habits.ts';
@@ -98,7 +98,9 @@ function callOf(commit: Commit, first: PendingEvent | undefined, causeTimes: Ite
 
 /** NaN stands for an event without a time. */
 export function timesIn(inputs: readonly Delivery[]): readonly number[] {
-  return inputs.map(({ event }) => eventTimeMs(event, Number.NaN));
+  return inputs.map(
+    (one) => (one instanceof OpenedEvent ? one.eventMs : undefined) ?? eventTimeMs(one.event, Number.NaN),
+  );
 }
 
 function spanOf(times: Iterable<number>, nowMs: number) {

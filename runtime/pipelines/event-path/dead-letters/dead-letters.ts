@@ -29,6 +29,7 @@ import type { DurableEvents, Topics } from '../../base/topics/topics.ts';
 export const DEAD_LETTERS_MAX = 1000;
 /** The pause between two tries to create the topic. */
 export const CREATE_AGAIN_MS = 5000;
+const IN_MEMORY = { kind: 'letters in memory', text: 'dead letters are kept in memory only' };
 
 /** A commit has a dead letter, and the topic for it cannot be created or written. */
 export class NoLettersTopicError extends Error {}
@@ -45,9 +46,15 @@ interface DeadLettersOptions {
 
 export type LettersTopic = Topic | OwnTopic | null;
 
+export type LetterCounts = Pick<DeadLetters, 'open' | 'setAside'>;
+
 export class DeadLetters {
   /** How many are neither redriven nor discarded, also beyond those in memory. */
   open = 0;
+  /** How many of those are values that a step has set aside. */
+  setAside = 0;
+  /** During a `recount`: how many such values it has found, plus the new ones, less the removed ones. */
+  #recountedAside = 0;
   /** During a `recount`: the identities of the new ones. */
   #added: Set<string> | null = null;
   #place: LettersTopic;
@@ -92,7 +99,12 @@ export class DeadLetters {
   async forTransaction(lost: readonly DeadLetter[], signal: AbortSignal): Promise<readonly DurableEvents[]> {
     const topic = await this.#open();
     await this.#checkRights(signal);
-    if (this.fault !== null) throw new NoLettersTopicError(this.fault);
+    if (this.fault !== null) {
+      // A value that is set aside holds up nothing. Its topic still has it.
+      if (lost.some(({ setAside }) => setAside === undefined)) throw new NoLettersTopicError(this.fault);
+      logFailure(this.#options.seams.log, IN_MEMORY, { message: this.fault });
+      return [];
+    }
     return topic?.isDurable === true ? [{ topic, events: lost.map((letter) => this.eventOf(letter)) }] : [];
   }
 
@@ -107,7 +119,7 @@ export class DeadLetters {
     const events = topic === null ? [] : lost.map((letter) => this.eventOf(letter));
     const warn = (message: string): void => {
       if (wholeOrFail) throw notStored(lost[0], message);
-      logFailure(seams.log, { kind: 'letters in memory', text: 'dead letters are kept in memory only' }, { message });
+      logFailure(seams.log, IN_MEMORY, { message });
     };
     if (lost.length > 0 && topic === null && this.fault !== null) warn(this.fault);
     if (wholeOrFail) {
@@ -218,13 +230,25 @@ export class DeadLetters {
   /** Keeps a dead letter, calls the hook, and logs it. */
   add(letter: DeadLetter): void {
     this.#count += 1;
+    this.keep(letter);
+    this.#options.hooks.deadLettered.call(letter);
+    // The log has the first value of each cause that is set aside (discards.ts).
+    if (letter.setAside === undefined) this.#log(letter);
+  }
+
+  /** Like `add`, for a letter that replaces an earlier one. */
+  keep(letter: DeadLetter): void {
     this.open = this.#isStored ? this.open + 1 : Math.min(DEAD_LETTERS_MAX, this.open + 1);
+    this.#countAside(countSetAside([letter]));
     this.#added?.add(identityOf(letter));
     this.#letters.push(letter);
     // Trimmed only now and then, so that many dead letters do not move the whole list each time.
     if (this.#letters.length >= 2 * DEAD_LETTERS_MAX) this.#letters = this.#letters.slice(-DEAD_LETTERS_MAX);
-    this.#options.hooks.deadLettered.call(letter);
-    this.#log(letter);
+  }
+
+  #countAside(change: number): void {
+    this.#recountedAside += change;
+    this.setAside = Math.max(0, Math.min(this.open, this.setAside + change));
   }
 
   #log({ event, cause }: DeadLetter): void {
@@ -243,7 +267,7 @@ export class DeadLetters {
   /** Forgets the dead letters of these keys. */
   erase(keys: KeyMatcher): void {
     this.#letters = this.#letters.filter(({ event }) => !keys.has(propertiesOf(event).partitionkey));
-    if (!this.#isStored) this.open = this.list().length;
+    if (!this.#isStored) [this.open, this.setAside] = [this.list().length, countSetAside(this.list())];
   }
 
   /** Removes dead letters that were redriven. They may be copies from the topic. */
@@ -253,6 +277,7 @@ export class DeadLetters {
       letters.has(letter) || (copied.size > 0 && copied.has(identityOf(letter)));
     this.#letters = this.#letters.filter((letter) => !isGone(letter));
     this.open = this.#isStored ? Math.max(0, this.open - letters.size) : this.list().length;
+    this.#countAside(-countSetAside([...letters]));
   }
 
   /** Corrects `open` by a pass over the topic, during which more letters may come. Call `see` for each one that it finds. */
@@ -260,16 +285,20 @@ export class DeadLetters {
     const added = new Set<string>();
     let found = 0;
     this.#added = added;
+    this.#recountedAside = 0;
     return {
       see: (letter: DeadLetter): void => {
-        found += Number(added.size === 0 || !added.has(identityOf(letter)));
+        if (added.size > 0 && added.has(identityOf(letter))) return;
+        found += 1;
+        this.#recountedAside += countSetAside([letter]);
       },
       /** @param pass  null if it has failed. `unreadMax` may include offsets without a letter */
       end: (pass: { readonly removed: number; readonly unreadMax: number } | null): void => {
         this.#added = null;
         if (pass === null) return;
-        const least = found + added.size - pass.removed;
-        this.open = Math.max(least, Math.min(this.open, least + pass.unreadMax));
+        const corrected = (count: number, least: number) => Math.max(least, Math.min(count, least + pass.unreadMax));
+        this.open = corrected(this.open, found + added.size - pass.removed);
+        this.setAside = Math.min(this.open, corrected(this.setAside, this.#recountedAside));
       },
     };
   }
@@ -277,6 +306,10 @@ export class DeadLetters {
   get #isStored(): boolean {
     return this.topic?.canPrepare === true;
   }
+}
+
+export function countSetAside(letters: readonly DeadLetter[]): number {
+  return letters.filter(({ setAside }) => setAside !== undefined).length;
 }
 
 function notStored(letter: DeadLetter | undefined, why: string): Error {

@@ -22,6 +22,7 @@ import type { TransactionWriter } from '../../base/effects/transaction-writer.ts
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { DeadLetters } from './dead-letters.ts';
+import { letterIdOf } from './letter-id.ts';
 import { Resender, type ResendParts } from './resend.ts';
 
 const PULL_MAX = 100;
@@ -73,14 +74,25 @@ export interface RedriveReport {
   readonly incomplete?: string;
 }
 
+/** The letter that takes this one's place, or null to close it. */
+export type RestOfLetter = (letter: DeadLetter) => DeadLetter | null;
+
 /** Selections that only the runtime makes. */
 export interface OwnSelection {
   /** For an erase: only the letters of these keys match, and they are settled without writing anything. */
   readonly erased?: KeyMatcher;
   /** Only the letters whose events have these ids match. */
   readonly ids?: ReadonlySet<unknown>;
+  /** Only the letters with these names match: see letter-id.ts. */
+  readonly letterIds?: ReadonlySet<string>;
+  /** Gets each letter that matches. */
+  readonly onMatch?: (letter: DeadLetter) => void;
+  /** For a dry run: what the topic has open. It then joins no group, and so writes nothing. */
+  readonly stored?: AsyncIterable<readonly Delivery[]>;
   /** Only the letters of these open requests match. */
   readonly replyIds?: ReadonlySet<unknown>;
+  /** For a backfill or a reprocess. A letter matches unless this returns it unchanged, and is settled without sending its event. */
+  readonly restOf?: RestOfLetter;
   /** The report takes no further letter once its letters have this much JSON. Default: no limit. */
   readonly shownCharsMax?: number;
 }
@@ -106,6 +118,7 @@ export async function redrive(options: RedriveOptions, parts: RedriveParts): Pro
     throw new RangeError('edited replaces one event: set limit to 1');
   if (options.to !== undefined) parts.topics.named(options.to);
   const run = new Redrive(options, parts);
+  if (options.dryRun === true && parts.stored !== undefined) return await run.fromStored(parts.stored);
   const topic = await parts.letters.find();
   return topic?.canPrepare === true ? await run.fromTopic(topic) : await run.fromMemory();
 }
@@ -193,6 +206,15 @@ class Redrive {
     return outcome === LATE ? null : outcome;
   }
 
+  async fromStored(stored: AsyncIterable<readonly Delivery[]>): Promise<RedriveReport> {
+    for await (const deliveries of stored) {
+      this.#parts.signal.throwIfAborted();
+      this.#choose(deliveries.map(foundIn));
+      if (this.#isFull) break;
+    }
+    return this.#report('topic');
+  }
+
   async fromMemory(): Promise<RedriveReport> {
     const found = this.#parts.letters.list().map((letter) => ({ letter, delivery: null }));
     const writer = this.#parts.writer(null);
@@ -217,7 +239,10 @@ class Redrive {
       if (this.#parts.erased?.has(one.delivery?.key ?? null) === false) continue;
       if (this.#parts.ids?.has(propertiesOf(one.letter.event).id) === false) continue;
       if (this.#parts.replyIds?.has(one.letter.replyId) === false) continue;
+      if (this.#parts.restOf?.(one.letter) === one.letter) continue;
+      if (this.#parts.letterIds?.has(letterIdOf(one.letter)) === false) continue;
       this.#counts.matched += 1;
+      this.#parts.onMatch?.(one.letter);
       this.#show(one.letter);
       const isFit = this.#resender.canSend(one.letter);
       if (!isFit) this.#counts.unfit += 1;
@@ -237,12 +262,17 @@ class Redrive {
     found: readonly MatchedLetter[],
     group: { readonly subscription: CompleteSubscription | null; readonly writer: TransactionWriter },
   ): Promise<void> {
-    for (let at = 0; at < found.length; ) {
+    for (let at = 0; at < found.length;) {
       const slice = found.slice(at, at + (await this.#allowed(Math.min(this.#resender.batchMax, found.length - at))));
       const letters = slice.map(({ letter }) => letter);
-      const sent = this.#parts.erased === undefined ? letters : [];
-      await this.#resender.send(sent, { ...group, settles: slice.flatMap(({ delivery }) => delivery ?? []) });
+      const { erased, restOf, signal } = this.#parts;
+      const sent = erased === undefined && restOf === undefined ? letters : [];
+      const rests = letters.flatMap((letter) => restOf?.(letter) ?? []);
+      const replacements = rests.length === 0 ? [] : await this.#parts.letters.forTransaction(rests, signal);
+      const settles = slice.flatMap(({ delivery }) => delivery ?? []);
+      await this.#resender.send(sent, { ...group, settles, replacements });
       this.#parts.letters.remove(new Set(letters));
+      for (const rest of rests) this.#parts.letters.keep(rest);
       this.#counts.redriven += slice.length;
       at += slice.length;
     }

@@ -12,6 +12,7 @@ import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { addressedTo, discardOf, editedEvent, redrivenEvent } from '../../../../core/events/results/redrive.ts';
 import { asRequest, staysOpen } from '../../../../core/events/results/reply.ts';
+import { forLackingSteps } from '../../../../core/events/results/set-aside.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { reopening } from '../../../../core/events/task-requests/task-reply.ts';
@@ -50,6 +51,8 @@ interface Settling {
   readonly subscription: CompleteSubscription | null;
   readonly settles: readonly Delivery[];
   readonly writer: TransactionWriter;
+  /** Dead letters that take their place. */
+  readonly replacements?: readonly TopicEvents[];
 }
 
 interface ResendOptions {
@@ -92,10 +95,11 @@ export class Resender {
     await (mayWait ? intake.topic.redrives.publish(send, signal) : send());
   }
 
-  async #send(letters: readonly DeadLetter[], { subscription, settles, writer }: Settling): Promise<void> {
+  async #send(letters: readonly DeadLetter[], settling: Settling): Promise<void> {
+    const { subscription, settles, writer, replacements = [] } = settling;
     const { intake, storedName, signal } = this.#parts;
     const { waiting, published } = await this.#route(letters, settles);
-    const publishes: TopicEvents[] = [];
+    const publishes: TopicEvents[] = [...replacements];
     // A crash before the letters are settled sends these events twice, but never loses them.
     for (const { topic, event } of published) {
       if (topic.canPrepare) publishes.push({ topic, events: [event] });
@@ -143,14 +147,15 @@ export class Resender {
       // Equal events must emit different ids, so each gets its offset as an index, or else that of its dead letter.
       const outputIndex =
         letter.offset !== null && letter.offset >= 0 ? letter.offset : (found[index]?.offset ?? index);
-      const encoded = intake === null ? null : await this.#encode({ event, outputIndex }, letter, intake);
+      const own = forLackingSteps(event, letter);
+      const encoded = intake === null ? null : await this.#encode({ event: own, outputIndex }, letter, intake);
       if (encoded !== null) waiting.push(encoded);
       if (encoded !== null || this.#discards) continue;
       const topic = topics.addressed(this.#to ?? letter.topic);
       const isOwn = topic.name === topics.currentName(letter.topic) && hasFailedHere(letter);
       published.push({
         topic,
-        event: isOwn ? addressedTo(storedName, topic.name, this.#asRequest(event, letter)) : event,
+        event: isOwn ? addressedTo(storedName, topic.name, this.#asRequest(own, letter)) : event,
       });
     }
     return { waiting, published };

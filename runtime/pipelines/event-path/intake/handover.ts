@@ -42,7 +42,7 @@ interface HandoverOptions {
 export async function finishPartition(partition: number, options: HandoverOptions): Promise<void> {
   const { scheduler, tasks, events, isOurs, stopTimeoutMs, seams, signal } = options;
   const waitWhile = async (holds: () => unknown, ms: number): Promise<void> => {
-    for (const endMs = seams.clock.elapsedMs() + ms; isOurs() && holds() && seams.clock.elapsedMs() < endMs; )
+    for (const endMs = seams.clock.elapsedMs() + ms; isOurs() && holds() && seams.clock.elapsedMs() < endMs;)
       await seams.clock.wait(LOOK_MS, signal);
   };
   const countOf = (status: 'running' | 'committing'): number =>

@@ -865,6 +865,7 @@ export class Intake {
       const pulled = await this.#pullPiece();
       if (pulled === null) return null;
       this.#arriving = pulled;
+      if (this.topic.erased !== null) await this.gate.recall(this.topic.erased, pulled, this.#closing.signal);
       return this.topic.schema === null ? pulled : await this.topic.read(withoutRanges(pulled));
     } catch (error) {
       if (this.haltIfBug(error) || this.#closing.signal.aborted) return null;

@@ -9,6 +9,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
 import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
+import type { ErasedEvents, IsErased } from '../../base/topics/erased-events.ts';
 
 interface PartitionEnd {
   readonly end: number;
@@ -30,10 +31,26 @@ export class KeyGate {
   #closed: { readonly keys: KeyMatcher; readonly opened: Promise<void>; open(): void } | null = null;
   readonly #passing = new Set<Promise<void>>();
   #backlogs: readonly Backlog[] = [];
+  /** For the erases that were over when a partition was last assigned. Their marks may be gone. */
+  #wasErased: IsErased | null = null;
+  readonly #assignments = new Map<number, number | undefined>();
 
   /** Whether any key may pass, so that events need not be decoded for it. */
   get isClear(): boolean {
-    return this.#closed === null && this.#backlogs.length === 0 && this.marks.isEmpty;
+    return this.#closed === null && this.#knowsNoErase;
+  }
+
+  get #knowsNoErase(): boolean {
+    return this.#backlogs.length === 0 && this.marks.isEmpty && this.#wasErased === null;
+  }
+
+  /** Only a new assignment goes back to events that the pipeline has passed. So it reads the topic's erases once for each. */
+  async recall(erased: ErasedEvents, deliveries: readonly Delivery[], signal: AbortSignal): Promise<void> {
+    const isKnown = ({ partition, assignment }: Delivery): boolean =>
+      this.#assignments.has(partition) && this.#assignments.get(partition) === assignment;
+    if (deliveries.every(isKnown)) return;
+    this.#wasErased = await erased.check(signal);
+    for (const { partition, assignment } of deliveries) this.#assignments.set(partition, assignment);
   }
 
   close(keys: KeyMatcher): void {
@@ -76,11 +93,12 @@ export class KeyGate {
   covers(delivery: Delivery): boolean {
     const isIn = ({ keys, ends }: Backlog): boolean =>
       keys.has(delivery.key) && isBelow(ends.get(delivery.partition), delivery.offset, delivery);
+    if (delivery.offset >= 0 && this.#wasErased?.(delivery, delivery.partition)) return true;
     return this.#backlogs.some(isIn) || this.marks.cover(delivery);
   }
 
   split(deliveries: readonly Delivery[]): Record<'kept' | 'erased', readonly Delivery[]> {
-    if (this.#backlogs.length === 0 && this.marks.isEmpty) return { kept: deliveries, erased: [] };
+    if (this.#knowsNoErase) return { kept: deliveries, erased: [] };
     const [kept, erased]: [Delivery[], Delivery[]] = [[], []];
     for (const delivery of deliveries) {
       const { partition, offset } = delivery;

@@ -176,7 +176,7 @@ export class UnhandledEvents {
       const position = some.length === 0 ? null : await subscription.positionOf(partition.number);
       return some.filter(({ offset }) => !isSettled(position ?? NOTHING_SETTLED, offset));
     };
-    for (let before = await unsettledOf(deliveries); partition.isCurrent(); ) {
+    for (let before = await unsettledOf(deliveries); partition.isCurrent();) {
       const result = await store.query(() =>
         store.mirror.read((records) => use(records, this.#willBeHandled([...this.#storedOf(records, key), ...before]))),
       );
@@ -232,6 +232,31 @@ export class UnhandledEvents {
     await lookAhead.catchUp();
     lookAhead.passTo(this.#options.intake.scheduler.timers.nextOf(number));
     return (key) => !partition.isCurrent() || this.partitionOf(key) !== number || lookAhead.mayHave(key);
+  }
+
+  /** The keys that may have unhandled events, in any partition. It scans anew for each call, and stops at `limit` keys. */
+  async keys(prefix: string, limit: number): Promise<readonly string[]> {
+    const { intake, signal } = this.#options;
+    const { scheduler, store, subscription, topic } = intake;
+    const keys = new Set<string>();
+    const add = (key: string | null): void => {
+      if (key !== null && keys.size < limit && key.startsWith(prefix)) keys.add(key);
+    };
+    for (const { delivery } of scheduler.unfinished.all()) add(delivery.key);
+    const stored = (records: KeyStore) => records.waitingKeys('ranked', prefix, () => true, limit);
+    for (const key of await store.query(() => store.mirror.read(stored))) add(key);
+    if (!topic.propagator.canScanPartition) return [...keys];
+
+    await raceAbort(subscription.joined(), signal);
+    for (let number = 0; number < (topic.propagator.partitionCount() ?? 1); number += 1) {
+      const position = (await subscription.positionOf(number)) ?? NOTHING_SETTLED;
+      for await (const { events } of topic.propagator.scanPartition(number, position.offset, signal)) {
+        for (const { offset, event } of events) if (!isSettled(position, offset)) add(keyOf(event));
+        if (keys.size >= limit) return [...keys];
+        await nextTurn();
+      }
+    }
+    return [...keys];
   }
 
   /** Whether a scan has found an event that is more urgent than this priority, and is still unread. */

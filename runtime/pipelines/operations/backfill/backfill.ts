@@ -9,16 +9,20 @@ import type { BackfillReport } from '../../../../core/events/backfill/report.ts'
 import type { Remark } from '../../../../core/events/notices/remarks.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
+import { splitTableName } from '../../../../core/kit/table-names.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { catchUp } from '../keys/catch-up.ts';
+import { repeatWithoutRefused } from './compacted-rows.ts';
+import { countedBy } from './counted-letters.ts';
 import { type Cut, LiveDefinition } from './live.ts';
+import { markChanged } from './outdated-values.ts';
 import { type Plan, planBackfill } from './plan.ts';
 import { Reader } from './reader.ts';
 import { type BackfillRequest, Refusal } from './request.ts';
 import { Shadow } from './shadow.ts';
-import { Switch } from './switch.ts';
+import { Switch, TakenBack } from './switch.ts';
 
 /** After a round this short, little is left for the time in which the definition stands still. */
 const SHORT_ROUND_MS = 100;
@@ -40,7 +44,7 @@ export class Backfill {
   readonly #running: RunningPipelines;
   readonly #table: string;
   readonly #request: BackfillRequest;
-  #phase = 'it waits for the definition to catch up';
+  #phase = 'it waits for the stream to catch up';
   #work: Work | null = null;
   #live: LiveDefinition;
 
@@ -73,9 +77,10 @@ export class Backfill {
       const isRefusedOrAborted =
         !this.isSwitching && (error instanceof Refusal || (given?.aborted && error === given.reason));
       if (isRefusedOrAborted && this.#work === null) throw error;
-      const outcome = this.isSwitching
-        ? 'was interrupted in its switch, so repeat it'
-        : 'has ended with nothing changed';
+      const outcome =
+        this.isSwitching && !(error instanceof TakenBack)
+          ? 'was interrupted in its switch, so repeat it'
+          : 'has ended with nothing changed';
       const text = `the backfill of ${this.#table} ${outcome}: ${messageOf(error)}`;
       this.#log('warn', text);
       throw isRefusedOrAborted ? error : new Error(text, { cause: error });
@@ -93,7 +98,7 @@ export class Backfill {
       // The operation before may have replaced its steps.
       this.#live = new LiveDefinition(this.#running, this.#table, this.#request);
       stopWatching = this.#live.watch(end);
-      return await this.#compute(signal);
+      return await repeatWithoutRefused(this.#live, () => this.#compute(signal));
     } catch (error) {
       throw signal.aborted && !this.isSwitching ? signal.reason : error;
     } finally {
@@ -118,6 +123,8 @@ export class Backfill {
     await raceAbort(catchUp(this.#running, live.name, { signal }), signal).catch((error: unknown) => {
       throw live.isPaused || live.sink.heldBecause !== null ? live.refusal(messageOf(error)) : error;
     });
+    // Otherwise those marks would come after the switch, and hit whole values.
+    await markChanged(live, signal);
     const plan = await this.#plan(signal);
     const tables = plan.report.tables.join(', ');
     this.#log('info', `a backfill computes ${tables} again`);
@@ -139,7 +146,7 @@ export class Backfill {
         warnings: [...plan.report.warnings, ...shadow.warnings],
       };
     } finally {
-      reader.close();
+      await reader.close();
       await shadow.close();
     }
   }
@@ -147,25 +154,23 @@ export class Backfill {
   /** Reads all that is stored, and then follows the definition until little is left. */
   async #approach(work: Work): Promise<void> {
     const { clock } = this.#live.services.seams;
-    for (let round = 1, isTimeMoving = false; ; round += 1) {
+    for (let round = 1; ; round += 1) {
       const cut = await this.#live.whileStill((now) => now, work.signal);
       const startMs = clock.elapsedMs();
       await this.#read(work, cut);
-      // Late events count for as long as the time stands still. Those that came during the first round always do (E763).
-      isTimeMoving ||= (round > 1 && clock.elapsedMs() - startMs < SHORT_ROUND_MS) || round === ROUNDS_MAX / 2;
-      if (!isTimeMoving) continue;
       await this.#advance(work, cut);
       if (clock.elapsedMs() - startMs < SHORT_ROUND_MS || round === ROUNDS_MAX) return;
     }
   }
 
-  async #read({ reader, shadow }: Work, { positions }: Cut): Promise<void> {
+  async #read({ reader, shadow }: Work, cut: Cut): Promise<void> {
     this.#phase = '';
-    for await (const events of reader.upTo(positions)) await shadow.apply(events);
+    shadow.follow(cut);
+    for await (const events of reader.upTo(cut.positions)) await shadow.apply(events);
   }
 
   async #advance({ shadow }: Work, { watermarks }: Cut): Promise<void> {
-    this.#phase = "it has read its events, and moves to the definition's time";
+    this.#phase = "it has read its events, and moves to the stream's time";
     await shadow.advance(watermarks);
   }
 
@@ -194,18 +199,32 @@ export class Backfill {
     );
     if (typeof outcome === 'string') return outcome;
     this.#phase = 'it has switched, and deletes the old state';
+    await this.#request.closeLetters?.(this.#live.name, outcome.isCounted);
+    this.#forgetDiscards(work.plan);
     await outcome.switched.cleanUp();
     return outcome.changed;
   }
 
-  async #switchAt(work: Work, cut: Cut): Promise<{ readonly switched: Switch; readonly changed: number }> {
+  /** Values that went to a topic or were dropped have no letter, so their finding would advise a backfill again. */
+  #forgetDiscards({ branch: { graph, stored } }: Plan): void {
+    if (tablesIn(stored).length === tablesIn(graph.steps).length)
+      this.#live.services.discards.get(this.#live.name)?.onReprocess();
+  }
+
+  async #switchAt(work: Work, cut: Cut) {
     const { plan, shadow, signal } = work;
     await this.#read(work, cut);
     await this.#advance(work, cut);
-    const switched = new Switch(this.#live, { plan, shadow, cut });
+    const { from, skipFailed = false } = this.#request;
+    const atMs = Math.floor(this.#live.services.seams.clock.now());
+    const options = { table: splitTableName(this.#table)[1], ...(from && { from }), skipFailed, atMs };
+    const switched = new Switch(this.#live, { plan, shadow, cut, options });
+    const cutMs = this.#live.services.seams.clock.now();
+    const isCounted = countedBy(this.#live, { plan, cut, cutMs, uncounted: shadow.uncounted });
+    await switched.check();
     signal.throwIfAborted();
     this.isSwitching = true;
     this.#phase = 'it switches, and new events wait';
-    return { switched, changed: await switched.run(tablesIn(plan.branch.stored)) };
+    return { switched, isCounted, changed: await switched.run() };
   }
 }

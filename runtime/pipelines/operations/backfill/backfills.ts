@@ -1,18 +1,27 @@
-/** Starts backfills, and shows them in `status`: those that run, those that a crash has interrupted, and those that a deploy calls for. */
+/** Starts backfills, and shows them in `status`: those that run, those that a crash has interrupted, and those of added tables that cannot run. */
 
 import { inputsIn, tablesIn } from '../../../../core/events/backfill/branch.ts';
 import type { BackfillReport } from '../../../../core/events/backfill/report.ts';
-import { lackedPast, type StepNotes, unfinishedTables } from '../../../../core/events/backfill/step-notes.ts';
+import { type StepNotes, unfinishedTables } from '../../../../core/events/backfill/step-notes.ts';
 import type { FollowNotices, Remark } from '../../../../core/events/notices/remarks.ts';
 import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
 import { splitTableName } from '../../../../core/kit/table-names.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import type { HealthSigns } from '../../base/pipeline-status.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import { AddedTables } from './added-tables.ts';
 import type { Backfill } from './backfill.ts';
+import type { FillServices } from './fill.ts';
 import { type BackfillRequest, Refusal, recipeIn } from './request.ts';
+import { Unfinished } from './unfinished.ts';
+
+interface BackfillsParts extends Omit<FillServices, 'cleanUp'> {
+  readonly follow: FollowNotices;
+  readonly backfill: Backfills['run'];
+}
 
 export class Backfills {
+  readonly added: AddedTables;
   readonly #running: RunningPipelines;
   /** By the name of their definition. */
   readonly #open = new Map<string, Backfill>();
@@ -22,11 +31,18 @@ export class Backfills {
   /** The inputs that this process has noted, as JSON. */
   readonly #noted = new Set<string>();
 
-  constructor(running: RunningPipelines, follow: FollowNotices) {
+  constructor(running: RunningPipelines, { follow, backfill, ...services }: BackfillsParts) {
     this.#running = running;
+    this.added = new AddedTables(running, { ...services, cleanUp: (storedName) => this.#cleanUp(storedName) });
+    const notedIn = (pipeline: string) => (this.#open.has(pipeline) ? null : this.#notedIn(pipeline));
+    const unfinished = new Unfinished(running, { notedIn, backfill });
     running.backfillSignsOf = (pipeline) => this.#signsOf(pipeline);
     const measure = () => {
-      for (const { config } of this.#definitions()) this.#noteInputs(config);
+      for (const { config } of this.#definitions()) {
+        this.#noteInputs(config);
+        unfinished.look(config.name);
+        this.added.look(config.name);
+      }
       return Promise.all(this.#definitions().map(({ config }) => this.#cleanUp(config.storedName)));
     };
     follow({ list: () => this.#remarks(), measure });
@@ -42,7 +58,9 @@ export class Backfills {
     if (this.#open.has(name))
       throw new Refusal(`pipeline ${name} already has a backfill in progress: wait until it finishes`);
     this.#open.set(name, backfill);
-    const running = inEmptyContext(() => backfill.run()).finally(() => this.#open.delete(name));
+    const running = inEmptyContext(() =>
+      this.added.yieldTo(name, () => backfill.run().finally(() => this.#open.delete(name))),
+    );
     this.#ends.set(name, Promise.allSettled([running]));
     return await running;
   }
@@ -54,16 +72,14 @@ export class Backfills {
   #signsOf(pipeline: string): HealthSigns {
     const noted = this.#open.get(pipeline)?.isSwitching ? null : this.#notedIn(pipeline);
     const tables = noted === null ? [] : unfinishedTables(noted);
-    return tables.length === 0 ? {} : { unfinishedBackfill: tables };
+    const lacksPast = this.added.lackingIn(pipeline);
+    return { ...(tables.length > 0 && { unfinishedBackfill: tables }), ...(lacksPast.length > 0 && { lacksPast }) };
   }
 
   *#remarks(): Iterable<Remark> {
     for (const { config } of this.#definitions()) {
-      const noted = this.#notedIn(config.name);
-      // During a backfill, the command that the other notice advises would be refused.
-      const remark =
-        this.#open.get(config.name)?.remark ?? (noted && lackedPast(noted, this.#running.services.seams.clock.now()));
-      if (remark !== null) yield remark;
+      const remark = this.#open.get(config.name)?.remark ?? this.added.remarkOf(config.name);
+      if (remark !== undefined) yield remark;
     }
   }
 
@@ -110,7 +126,7 @@ export class Backfills {
 function notesIn(readList: () => unknown): readonly StepNotes[] {
   try {
     const notes = (readList() ?? {}) as StepNotes;
-    return notes.added?.length || notes.switching?.length ? [notes] : [];
+    return notes.switching?.length ? [notes] : [];
   } catch {
     return []; // The pipeline reports a copy that cannot be read.
   }

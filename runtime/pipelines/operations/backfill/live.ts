@@ -1,11 +1,14 @@
 /** The running definition, as a backfill sees it: where it stands, what keeps it from a switch, and what ends the backfill. */
 
-import type { StepNotes } from '../../../../core/events/backfill/step-notes.ts';
+import { READ_ENTRY, type ReadRecord, readRecordIn } from '../../../../core/events/backfill/read-record.ts';
+import { type StepNotes, withGapOf } from '../../../../core/events/backfill/step-notes.ts';
 import { timesOf } from '../../../../core/events/envelope/event-times.ts';
+import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
+import { placeOfKey } from '../../../../core/events/state/kept-values.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { splitTableName } from '../../../../core/kit/table-names.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -14,6 +17,7 @@ import type { PipelineServices } from '../../lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../lifecycle/pipeline.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { logsFor } from '../../lifecycle/services.ts';
+import { statelessRunsOf } from '../../lifecycle/stateless-runs.ts';
 import type { Sink } from '../../sink/sink.ts';
 import { InputsTopic } from '../../streams/inputs/inputs-topic.ts';
 import { OperatorRunner } from '../../streams/operators/operator-runner.ts';
@@ -28,6 +32,8 @@ export interface Cut {
   /** They may be used only while the definition stands still. */
   readonly states: readonly PartitionState[];
   readonly lists: ReadonlyMap<number, StepNotes>;
+  /** By partition: what its state has come from. */
+  readonly records: ReadonlyMap<number, ReadRecord>;
   /** Whether its time has passed a result that is still in its state. */
   readonly hasDueResults: boolean;
 }
@@ -40,17 +46,21 @@ export class LiveDefinition {
   readonly services: PipelineServices;
   readonly sink: Sink;
   readonly runner: OperatorRunner;
+  /** By name: the steps whose new state has turned out to lack something, and why. */
+  readonly refusedSteps = new Map<string, string>();
   readonly #running: RunningPipelines;
   readonly #pipeline: Pipeline;
   readonly #countLetters: BackfillRequest['countLetters'];
+  readonly #ownShare: boolean;
   /** Null until its partitions were first checked. */
   #assignments: string | null = null;
 
   /** @throws RangeError */
-  constructor(running: RunningPipelines, table: string, { countLetters }: BackfillRequest) {
+  constructor(running: RunningPipelines, table: string, { countLetters, ownShare = false }: BackfillRequest) {
     this.#running = running;
     this.#pipeline = running.named(splitTableName(table)[0]);
     this.#countLetters = countLetters;
+    this.#ownShare = ownShare;
     this.name = this.#pipeline.name;
     this.config = running.configOf(this.name);
     this.services = logsFor(this.name, running.services);
@@ -71,15 +81,31 @@ export class LiveDefinition {
   }
 
   refusal(why: string): Refusal {
-    return new Refusal(`pipeline ${this.name} cannot be backfilled: ${why}`);
+    return new Refusal(`pipeline ${this.name} cannot be backfilled: ${why}`, why);
   }
 
   get isPaused(): boolean {
     return this.#pipeline.state === 'paused';
   }
 
-  /** Those of its steps. A merge has one. */
+  /** Those that the backfill covers. */
   get partitions(): readonly number[] {
+    const { subscription } = this.sink.intake;
+    const isShare = this.#ownShare && subscription.hasAssignments;
+    return isShare ? this.#allPartitions.filter((one) => subscription.assignments().has(one)) : this.#allPartitions;
+  }
+
+  get hasAllPartitions(): boolean {
+    return this.partitions.length === this.#allPartitions.length;
+  }
+
+  /** Whether the key belongs to a partition that the backfill covers. */
+  hasKey(storedKey: string): boolean {
+    return this.partitions.includes(partitionOfKey(placeOfKey(storedKey).key, this.#allPartitions.length));
+  }
+
+  /** Those of its steps. A merge has one. */
+  get #allPartitions(): readonly number[] {
     return Array.from({ length: this.sink.intake.topic.propagator.partitionCount() ?? 1 }, (_, partition) => partition);
   }
 
@@ -102,7 +128,7 @@ export class LiveDefinition {
   }
 
   get #assignmentsNow(): string {
-    return JSON.stringify([this.partitions.length, [...this.sink.intake.subscription.assignments()].sort()]);
+    return JSON.stringify([this.#allPartitions.length, [...this.sink.intake.subscription.assignments()].sort()]);
   }
 
   /** @throws Refusal while it has events that a backfill would count, and that it would get again afterwards */
@@ -112,7 +138,7 @@ export class LiveDefinition {
     if (scheduler.counts.parked > 0)
       throw this.refusal('it has parked events, which would count twice. First fix what "threadkeeper status" names');
     const letters = await raceAbort(
-      Promise.resolve(this.#countLetters?.(this.name) ?? this.#pipeline.letters.open),
+      Promise.resolve(this.#countLetters?.(this.name) ?? this.#pipeline.letters.open - this.#pipeline.letters.setAside),
       signal,
     );
     if (letters > 0)
@@ -151,22 +177,30 @@ export class LiveDefinition {
     const { runner, recipe, services } = this;
     const states = [...(await runner.states.all(this.partitions)).values()];
     const [watermarks, lists] = [new Map<number, number>(), new Map<number, StepNotes>()];
+    const records = new Map<number, ReadRecord>();
+    const statelessRuns = statelessRunsOf(this.sink.intake.store);
     let hasDueResults = this.sink.hasWaitingResults;
     for (const { partition, tables } of states) {
       const table = tables[0] as StateTable;
       const outlook = runner.links[0]?.operator.timed?.outlook(table) ?? null;
       const list = recipe.listIn(
-        { stored: table.peek(DEFINITION_ENTRY), hasHadEvents: outlook !== null },
+        {
+          stored: table.peek(DEFINITION_ENTRY),
+          hasHadEvents: outlook !== null,
+          latestMs: outlook?.latestMs,
+          statelessRuns,
+        },
         services.seams.clock.now(),
       );
       if (typeof list === 'string') throw this.refusal(list);
       lists.set(partition, list);
+      records.set(partition, withGapOf(list, readRecordIn(table.peek(READ_ENTRY), outlook?.newestMs ?? -Infinity)));
       if (outlook !== null) watermarks.set(partition, outlook.finalMs);
       hasDueResults ||= outlook !== null && outlook.dueMs <= outlook.finalMs;
     }
     const positions = await this.#positions();
     this.#checkPartitions();
-    return { positions, watermarks, states, lists, hasDueResults };
+    return { positions, watermarks, states, lists, records, hasDueResults };
   }
 
   #checkPartitions(): void {
@@ -188,10 +222,13 @@ export class LiveDefinition {
       if (settled == null) throw new Error(MOVED);
       return settled;
     }
-    const places = await Promise.all(this.partitions.map(async (partition) => await subscription.offsetsOf(partition)));
+    const own = this.partitions;
+    const places = await Promise.all(
+      this.#allPartitions.map(async (one) => (own.includes(one) ? await subscription.offsetsOf(one) : undefined)),
+    );
     // On Kafka, a subscription puts the cluster before the topic's id.
-    const topicId = places[0]?.topicId?.split('/').at(-1) ?? '';
-    return [{ topic: topic.name, topicId, offsets: places.map(({ unsettled }) => unsettled) }];
+    const topicId = places.find(Boolean)?.topicId?.split('/').at(-1) ?? '';
+    return [{ topic: topic.name, topicId, offsets: places.map((place) => place?.unsettled ?? 0) }];
   }
 
   /** Call it while the definition stands still. @returns why it cannot switch yet. Null if it can @throws Refusal */

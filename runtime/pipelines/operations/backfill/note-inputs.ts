@@ -1,4 +1,4 @@
-/** Notes the ids of a definition's inputs, so that a later backfill sees if one was replaced (E772). */
+/** Notes the ids of a definition's inputs, and which of them are compacted (E772). */
 
 import { firstInputsIn, firstInputsPath, withInputs } from '../../../../core/events/backfill/first-inputs.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
@@ -20,8 +20,13 @@ export async function noteInputs({ storedName, round, topics }: ReadInputs, serv
   };
   const ids = (await Promise.all(topics.map(idOf))).flat();
   if (ids.length === 0) return;
+  const ifCompacted = async (topic: string) => {
+    const cleanup = await services.topics.named(topic).propagator.rewind?.cleanup?.();
+    return (cleanup?.policy ?? 'delete') === 'delete' ? [] : [topic];
+  };
+  const compacted = (await Promise.all(topics.map(ifCompacted))).flat();
   const path = firstInputsPath(storedName);
-  const change = (json: unknown) => withInputs(firstInputsIn(json), { round, ids });
+  const change = (json: unknown) => withInputs(firstInputsIn(json), { round, ids, compacted });
   const noted = jsonIn((await znodes.read(path))?.data ?? null);
   if (!isSame(noted, change(noted))) await updateJson({ znodes, path, time: seams, signal }, change);
 }

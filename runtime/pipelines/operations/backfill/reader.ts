@@ -1,81 +1,117 @@
-/** Reads the inputs of a backfill with the code of `merge`, and never beyond what the definition has handled. So it waits for no feeder. */
+/**
+ * Reads the inputs of a backfill in the order of time, and never beyond what the definition has handled. So it waits for no feeder.
+ *
+ * It reads each stretch twice. The first pass only finds the earliest time that each partition has left from each offset on. With that,
+ * the second one can give the sorter's events to the steps as soon as nothing earlier will come.
+ */
 
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
-import { MergePace } from '../../../../core/events/time/merge-pace.ts';
+import { type InputQueue, type StoredInput, timedRowOf } from '../../../../core/events/time/merge-order.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
-import { type MergedBatch, type MergedEvent, MergeRun } from '../../streams/feeders/merge-run.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
+import { MergeInput } from '../../streams/feeders/merge-input.ts';
+import type { MergedEvent } from '../../streams/feeders/merge-run.ts';
 import type { LiveDefinition } from './live.ts';
 import type { Plan } from './plan.ts';
+import { Scratch } from './scratch.ts';
+import { byRank, type Rank, type RankedEvent, Sorter } from './sorter.ts';
 
-/** Taking a batch from the merge is one piece of work, which the host waits for. */
+/** Applying a batch is one piece of work, which the host waits for. */
 const BATCH_EVENTS = 512;
+/** JSON has no -Infinity. */
+const AT_ONCE = Number.MIN_SAFE_INTEGER;
+
+/** A partition of an input. */
+interface Lane {
+  readonly input: MergeInput;
+  readonly queue: InputQueue;
+}
 
 export class Reader {
+  readonly #live: LiveDefinition;
   readonly #starts: readonly InputPosition[];
   readonly #reads: Plan['report']['reads'];
   readonly #closing = sharedAbort();
-  readonly #run: MergeRun;
-  readonly #batches: AsyncGenerator<MergedBatch>;
-  /** Both are in the order of the starts. */
+  readonly #signal: AbortSignal;
+  readonly #inputs: readonly MergeInput[];
+  readonly #scratch: Scratch;
+  readonly #sorter: Sorter;
+  /** In the order of the starts. */
   #limits: readonly InputPosition[];
-  #reached: readonly InputPosition[];
+  /** How many events have gone into the sorter, and how many have come out. */
+  #read = 0;
+  #given = 0;
 
-  constructor({ recipe, services: { topics, seams } }: LiveDefinition, { starts, report }: Plan, signal: AbortSignal) {
+  constructor(live: LiveDefinition, { starts, report }: Plan, signal: AbortSignal) {
+    const { topics, seams } = live.services;
+    this.#live = live;
     this.#reads = report.reads;
-    this.#starts = this.#limits = this.#reached = starts;
-    const ordered = recipe
+    this.#starts = this.#limits = starts;
+    this.#signal = sharedSignal(signal, this.#closing.signal);
+    this.#scratch = new Scratch(live);
+    this.#sorter = new Sorter(() => this.#scratch.openAnywhere());
+    this.#inputs = live.recipe
       .inputs(() => seams.clock.now())
-      .filter((input) => starts.some(({ topic }) => topic === input.topic));
-    // Each event is judged by the time at which it was stored, as in a reprocess.
-    const inputs = ordered.map((input) => ({ ...input, replaysUntilMs: Number.MAX_SAFE_INTEGER }));
-    const ignore = (): void => {};
-    this.#run = new MergeRun(
-      {
-        inputs,
-        idleMs: null,
-        checkpoint: { merged: starts, seen: [] },
-        signal: sharedSignal(signal, this.#closing.signal),
-      },
-      {
-        topics,
-        seams,
-        pace: new MergePace(BATCH_EVENTS, BATCH_EVENTS),
-        group: null,
-        limitOf: (topic, partition) => offsetIn(this.#limits, topic, partition),
-        untilFed: async () => Infinity,
-        seenOutputs: () => [],
-        readMoved: async () => [],
-        isSuspended: () => false,
-        onWait: ignore,
-        onOverdue: ignore,
-        onStored: ignore,
-        onLag: ignore,
-      },
-    );
-    this.#batches = this.#run.batches();
+      .flatMap((input) => {
+        const stored = starts.find(({ topic }) => topic === input.topic);
+        if (stored === undefined) return [];
+        const limitOf = (partition: number) => offsetIn(this.#limits, input.topic, partition);
+        const options = { stored, limitOf, findMoved: async () => null, group: null, onMore() {} };
+        // Each event is judged by the time at which it was stored, as in a reprocess.
+        const replayed = { ...input, replaysUntilMs: Number.MAX_SAFE_INTEGER };
+        return new MergeInput(replayed, { ...options, topics, seams, signal: this.#signal });
+      });
   }
 
-  /** In offsets. */
+  /** In events. One that is only read counts half, because shuffled events stay in the sorter until all are read. */
   get progress(): { readonly done: number; readonly total: number } {
-    return { done: distance(this.#starts, this.#reached), total: distance(this.#starts, this.#limits) };
+    const total = this.#reads.reduce((sum, { offsets }) => sum + offsets, 0);
+    const done = Math.floor((this.#read + this.#given) / 2);
+    return { done, total: Math.max(done, total) };
   }
 
-  /** Continues where the last call has ended. @throws if events that it has yet to read are gone */
+  /** Continues where the last call has ended. Each call has its own order. @throws if events that it has yet to read are gone */
   async *upTo(positions: readonly InputPosition[]): AsyncGenerator<readonly MergedEvent[]> {
     this.#limits = this.#starts.map((start) => this.#limitOf(start, positions));
-    this.#run.wakeups.wake();
-    while (distance(this.#reached, this.#limits) > 0) {
-      const { events, checkpoint } = (await this.#batches.next()).value as MergedBatch;
-      const isReplaced = ({ topic, topicId }: InputPosition) =>
-        !checkpoint.merged.some((one) => one.topic === topic && one.topicId === topicId);
-      const lost = this.#run.takeRemoved()[0] ?? this.#starts.find(isReplaced);
-      if (lost !== undefined)
-        throw new Error(
-          `topic ${lost.topic} has lost events that it had yet to read. Raise its retention, and repeat it`,
-        );
-      if (events.length > 0) yield events;
-      this.#reached = checkpoint.merged;
+    await Promise.all(this.#inputs.map((input) => input.look()));
+    const lanes = this.#inputs.flatMap((input) => input.queues.map((queue) => ({ input, queue })));
+    for (const lane of lanes) await this.#findTimes(lane);
+    for (let next = earliestOf(lanes); next !== null;) {
+      await this.#sorter.add(await this.#readPiece(lanes[next.lane] as Lane, next.lane));
+      next = earliestOf(lanes);
+      for (const events of this.#sorter.take(next))
+        for (let at = 0; at < events.length; at += BATCH_EVENTS) {
+          const batch = events.slice(at, at + BATCH_EVENTS);
+          yield batch.map((stored) => placed(stored, lanes[stored.lane] as Lane));
+          this.#given += batch.length;
+        }
     }
+  }
+
+  async #findTimes({ input, queue }: Lane): Promise<void> {
+    const start = this.#starts.find(({ topic }) => topic === input.name);
+    if (input.topicId !== start?.topicId || queue.end < offsetIn(this.#limits, input.name, queue.partition))
+      throw lostEvents(input);
+    while ((input.rowTimes.get(queue)?.scannedTo ?? queue.next) < queue.end) {
+      if (!(await input.scan(queue))) throw lostEvents(input);
+      await this.#takeTurn();
+    }
+  }
+
+  async #readPiece({ input, queue }: Lane, lane: number): Promise<readonly RankedEvent[]> {
+    await this.#takeTurn();
+    if (!(await input.read(queue)) || input.removed.take().length > 0) throw lostEvents(input);
+    const events: RankedEvent[] = [];
+    for (let stored = queue.take(); stored !== undefined; stored = queue.take()) events.push(ranked(stored, lane));
+    this.#read += events.length;
+    return events;
+  }
+
+  async #takeTurn(): Promise<void> {
+    const { clock } = this.#live.services.seams;
+    if (isTurnOver(clock)) await takeTurn(clock);
+    this.#signal.throwIfAborted();
+    this.#live.checkDisk();
   }
 
   #limitOf(start: InputPosition, positions: readonly InputPosition[]): InputPosition {
@@ -83,27 +119,52 @@ export class Reader {
     const { offsets: handled = [], topicId: handledId = '' } = positions.find((one) => one.topic === topic) ?? {};
     // To read nothing instead would delete every value.
     if (handled.length === 0 && this.#reads.some((one) => one.topic === topic && one.offsets > 0))
-      throw new Error(`the definition has no position in topic ${topic}. Repeat it once that has read the topic`);
+      throw new Error(`the stream has no position in topic ${topic}. Repeat it once that has read the topic`);
     if (![topicId, ''].includes(handledId)) throw new Error(`topic ${topic} was created again. Repeat it`);
     if (handled.length > start.offsets.length) throw new Error(`topic ${topic} has grown. Repeat it`);
     const offsets = start.offsets.map((first, partition) => Math.max(first, handled[partition] ?? 0));
     if (offsets.some((offset, partition) => offset < offsetIn(this.#limits, topic, partition)))
-      throw new Error(`the definition has gone back in topic ${topic}, as in a seek. Repeat it`);
+      throw new Error(`the stream has gone back in topic ${topic}, as in a seek. Repeat it`);
     return { topic, topicId, offsets };
   }
 
-  close(): void {
+  /** Deletes what it has sorted. Never rejects. */
+  async close(): Promise<void> {
     this.#closing.abort(new Error('the backfill has ended'));
+    await this.#scratch.remove();
   }
+}
+
+/** No unread event ranks before this. Null if all are read. */
+function earliestOf(lanes: readonly Lane[]): Rank | null {
+  let earliest: Rank | null = null;
+  for (const [lane, { input, queue }] of lanes.entries()) {
+    if (queue.next >= queue.end) continue;
+    const sortMs = sortMsOf(input.rowTimes.get(queue)?.earliestMsFrom(queue.next) ?? AT_ONCE);
+    const rank = { sortMs, lane, offset: queue.next };
+    if (earliest === null || byRank(rank, earliest) < 0) earliest = rank;
+  }
+  return earliest;
+}
+
+/** An event that cannot be read has no time. It will fail, so its place does not matter. */
+function sortMsOf(timeMs: number): number {
+  return Number.isFinite(timeMs) ? timeMs : AT_ONCE;
+}
+
+function ranked(stored: StoredInput, lane: number): RankedEvent {
+  const { offset, event, timeMs, bytes, storedMs, schemaFault } = stored;
+  return { sortMs: sortMsOf(timedRowOf(stored).timeMs), lane, offset, event, timeMs, bytes, storedMs, schemaFault };
+}
+
+function placed(stored: RankedEvent, { input, queue }: Lane): MergedEvent {
+  return { topic: input.name, topicId: input.topicId, partition: queue.partition, stored };
+}
+
+function lostEvents({ name }: MergeInput): Error {
+  return new Error(`topic ${name} has lost events that it had yet to read. Raise its retention, and repeat it`);
 }
 
 function offsetIn(positions: readonly InputPosition[], topic: string, partition: number): number {
   return positions.find((one) => one.topic === topic)?.offsets[partition] ?? 0;
-}
-
-function distance(from: readonly InputPosition[], to: readonly InputPosition[]): number {
-  const each = to.flatMap(({ topic, offsets }) =>
-    offsets.map((offset, at) => Math.max(0, offset - offsetIn(from, topic, at))),
-  );
-  return each.reduce((sum, one) => sum + one, 0);
 }

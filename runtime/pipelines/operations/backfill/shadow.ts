@@ -1,21 +1,24 @@
 /**
  * The steps of a branch once more, with tables of their own. They run like the definition's (`LocalSite`), but a batch counts as
- * committed at once, and of its outputs only the kept values stay. Their clocks are pinned, and move only in `advance`.
+ * committed at once, and of its outputs only the kept values stay. Their clocks run as they do live, but never pass the definition's.
  */
 
 import { NewValues } from '../../../../core/events/backfill/new-values.ts';
+import { editHashOf } from '../../../../core/events/backfill/read-record.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
-import type { NoticeSource } from '../../../../core/events/notices/remarks.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { stateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
+import { bytesOf } from '../../../../core/events/operators/state-values.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import { STEPS_OPERATOR } from '../../../../core/events/plan/outline.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
+import type { ShadowSteps, WantedShadow } from '../../../../core/hooks/backfill-access.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
-import { messageOf } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { contextOf } from '../../lifecycle/services.ts';
@@ -30,51 +33,66 @@ import { LocalSite } from '../../streams/operators/step-site.ts';
 import { WaitingResults } from '../../streams/operators/waiting-results.ts';
 import { PartitionCopy } from '../../streams/tables/partition-copy.ts';
 import { tableMemory } from '../../streams/tables/table-memory.ts';
-import type { LiveDefinition } from './live.ts';
+import { Uncounted } from './counted-letters.ts';
+import type { Cut, LiveDefinition } from './live.ts';
 import type { Plan } from './plan.ts';
+import { Scratch } from './scratch.ts';
 import { ShadowCalls } from './shadow-calls.ts';
 
 /** No transaction has to hold a batch, but its end is one piece of work, which the host and live events wait for. */
 const CHANGES_MAX = 250;
+/** No topic refuses a smaller entry. */
+const LARGE_BYTES = 64 << 10;
 /** The definition has said at its start what there is to say of these steps. */
 const SILENT = { info() {}, warn() {} };
 
 interface ShadowOptions {
   readonly skipFailed: boolean;
+  /** Gets the id of each event or result that it skips. */
+  readonly onSkipped?: (id: string) => void;
+  readonly leavesOut?: WantedShadow['leavesOut'];
   readonly signal: AbortSignal;
 }
 
 export class Shadow {
   /** How many events and results it has skipped. */
   failed = 0;
+  /** The first of those, with its cause. */
+  firstFailure: string | null = null;
+  readonly uncounted = new Uncounted();
+  /** Gets the name of each entry that a batch has changed. */
+  onChanged: ((partition: number, name: string) => void) | null = null;
   /** By partition. */
   readonly states = new Map<number, PartitionState>();
   readonly #live: LiveDefinition;
   readonly #options: ShadowOptions;
   readonly #parts: StepParts;
   readonly #site: LocalSite;
-  readonly #notices: NoticeSource[] = [];
-  readonly #copies: { readonly copy: PartitionCopy; readonly remove: (() => Promise<void>) | undefined }[] = [];
+  readonly #steps: ShadowSteps<Operator>;
+  readonly #edits: Plan['edits'];
+  readonly #scratch: Scratch;
+  /** By partition: the names of the entries that have been large. */
+  readonly #large = new Map<number, Set<string>>();
+  readonly #copies: PartitionCopy[] = [];
   readonly #watermarks = new Map<number, number>();
   #values: NewValues | null = null;
   #calls: ShadowCalls | null = null;
-  #firstFailure: string | null = null;
 
-  constructor(live: LiveDefinition, { branch, cutoff }: Plan, options: ShadowOptions) {
+  constructor(live: LiveDefinition, { branch, cutoff, edits }: Plan, options: ShadowOptions) {
     const { config, services } = live;
     const round = services.rounds.of(config.storedName);
-    const operator = live.recipe.operatorOf(branch, cutoff, {
+    const wanted = { branch, cutoff, leavesOut: options.leavesOut };
+    this.#steps = live.recipe.shadowOf(wanted, {
       ...contextOf(config.storedName, config.topic, services),
       ...(round && { round }),
       log: SILENT,
-      followNotices: (source) => {
-        this.#notices.push(source);
-        return () => {};
-      },
+      followNotices: () => () => {},
     });
+    this.#edits = edits;
+    this.#scratch = new Scratch(live);
     this.#live = live;
     this.#options = options;
-    this.#parts = partsOf(live, operator, round);
+    this.#parts = partsOf(live, this.#steps.operator, round);
     this.#site = new LocalSite(this.#parts);
   }
 
@@ -85,19 +103,15 @@ export class Shadow {
     this.#values = new NewValues((await this.#openState(0, 'values')).tables[0] as StateTable);
     for (const partition of partitions) {
       const state = await this.#openState(partition, 'steps');
-      setLimits(state, { isPinned: true });
+      this.#steps.prepare(state.tables[0] as StateTable);
+      state.commit();
       this.states.set(partition, state);
     }
     if (calls !== undefined) this.#calls = await ShadowCalls.open(this.#live, calls);
   }
 
   async #openState(partition: number, of: 'steps' | 'values'): Promise<PartitionState> {
-    const { directory, pipeline } = this.#live.sink.intake.store.place;
-    const { openScratchStore } = await import('../../base/state/store-folders.ts');
-    const isOnDisk = directory !== null && this.#live.sink.intake.store.mirror.isOnDisk;
-    const { store = null, remove } = isOnDisk
-      ? await openScratchStore({ directory, pipeline }, this.#copies.length)
-      : {};
+    const store = await this.#scratch.open(this.#copies.length);
     const names = [STEPS_OPERATOR];
     const seams = { ...this.#live.services.seams, log: SILENT };
     const copy = new PartitionCopy(partition, store, {
@@ -107,7 +121,7 @@ export class Shadow {
       hasParts: of === 'steps',
       seams,
     });
-    this.#copies.push({ copy, remove });
+    this.#copies.push(copy);
     return copy.state;
   }
 
@@ -116,18 +130,17 @@ export class Shadow {
   }
 
   get warnings(): readonly string[] {
-    const isUnsorted = this.#notices.some((source) => [...source.list()].some(({ code }) => code === 'unsorted-past'));
-    const unsorted =
-      "a scan or a dedupe has got a key's values out of the order of their times. If that matters, sort them first with .process({ handle: (value) => ({ emit: [value] }) })";
-    const skipped = this.#firstFailure === null ? [] : [`it has skipped what has failed, first ${this.#firstFailure}`];
-    return [...skipped, ...(isUnsorted ? [unsorted] : [])];
+    return this.firstFailure === null ? [] : [`it has skipped what has failed, first ${this.firstFailure}`];
   }
 
   async apply(events: readonly MergedEvent[]): Promise<void> {
     const { signal } = this.#options;
-    const all = events.flatMap((one) => deliveryFor(this.#live.config.storedName, this.#deliveryOf(one)) ?? []);
+    const isEdited = ({ stored }: MergedEvent) => this.#edits.size > 0 && this.#edits.has(editHashOf(stored.event.id));
+    const all = events
+      .filter((one) => !isEdited(one))
+      .flatMap((one) => deliveryFor(this.#live.config.storedName, this.#deliveryOf(one)) ?? []);
     for (const { schemaFault, event } of all)
-      if (schemaFault !== undefined) this.#onFailed(`event ${event.id}`, { message: schemaFault });
+      if (schemaFault !== undefined) this.#onFailed('event', event.id, { message: schemaFault });
     const deliveries = all.filter(({ schemaFault }) => schemaFault === undefined);
     const prepared = await this.#calls?.prepare(deliveries, signal);
     let inputs = deliveries.map(
@@ -143,7 +156,7 @@ export class Shadow {
       });
       if (result === null) throw signal.reason;
       for (const { delivery, failure, isGivenUp } of result.failed)
-        this.#onFailed(`event ${delivery.event.id}`, isGivenUp ? failure : { ...failure, isUnavailable: true });
+        this.#onFailed('event', delivery.event.id, isGivenUp ? failure : { ...failure, isUnavailable: true });
       this.#commit(result.output);
       if (result.output.hasMoreDue) for (const state of this.states.values()) await this.#finishDue(state);
       inputs = inputs.filter((_, at) => result.done[at] === 0);
@@ -165,12 +178,19 @@ export class Shadow {
     return schemaFault === undefined ? delivery : { ...delivery, schemaFault };
   }
 
+  /** Call it before the events up to this cut. They move the clocks as far as the definition's have come. */
+  follow({ watermarks }: Pick<Cut, 'watermarks'>): void {
+    const { outOfOrderMs } = this.#live.recipe;
+    for (const [partition, state] of this.states)
+      setLimits(state, { clearedMs: (watermarks.get(partition) ?? Infinity) + outOfOrderMs });
+  }
+
   /** Does all that is due up to these watermarks. */
   async advance(watermarks: ReadonlyMap<number, number>): Promise<void> {
     for (const [partition, advancedMs] of watermarks) {
       const state = this.states.get(partition) as PartitionState;
       if (advancedMs < (this.#watermarks.get(partition) ?? -Infinity))
-        throw new Error("the definition's time has gone back. Repeat it");
+        throw new Error("the stream's time has gone back. Repeat it");
       this.#watermarks.set(partition, advancedMs);
       setLimits(state, { advancedMs, storedMs: null, arrivedMs: null });
       await this.#finishDue(state);
@@ -178,7 +198,7 @@ export class Shadow {
   }
 
   async #finishDue(state: PartitionState): Promise<void> {
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       await this.#makeRoom();
       const [output, nowMs] = [emptyOutput(), this.#live.services.seams.clock.now()];
       const { outcome } = await this.#site.tick(state, { nowMs, runningMs: 0, roomMax: Infinity }, output);
@@ -196,7 +216,7 @@ export class Shadow {
     await tableMemory.makeRoom();
     this.#options.signal.throwIfAborted();
     this.#live.checkDisk();
-    for (const { copy } of this.#copies) {
+    for (const copy of this.#copies) {
       const problem = copy.failure?.message ?? copy.problem;
       if (problem !== null) throw new Error(problem);
     }
@@ -204,18 +224,62 @@ export class Shadow {
 
   #commit(output: BatchOutput): void {
     const kept = encodeKept(output, () => {}, this.#parts);
-    for (const { event, error } of output.badResults) this.#onFailed(`result ${event.id}`, failureOf(error.cause));
+    for (const { event, error } of output.badResults) this.#onFailed('result', event.id, failureOf(error.cause));
+    for (const value of output.setAside) this.uncounted.onSetAside(value);
     if (kept !== undefined) this.values.add(kept);
-    for (const state of output.states.values()) state.commit();
+    for (const state of output.states.values()) this.#commitState(state);
+  }
+
+  #commitState(state: PartitionState): void {
+    this.#noteLarge(state);
+    if (this.onChanged !== null) for (const { key } of state.changes()) this.onChanged(state.partition, key);
+    state.commit();
+  }
+
+  /** Marks all its values as partial, and the later ones that reach back to this cut. Which keys a failed event had, only its steps could say. */
+  markAll({ watermarks }: Pick<Cut, 'watermarks'>): void {
+    const { recipe, services } = this.#live;
+    this.values.arePartial = true;
+    for (const [partition, state] of this.states) {
+      const watermarkMs = watermarks.get(partition) ?? services.seams.clock.now();
+      this.#steps.noteLack(state.tables[0] as StateTable, Math.ceil(watermarkMs + recipe.outOfOrderMs));
+      this.#commitState(state);
+    }
+  }
+
+  #noteLarge({ partition, tables }: PartitionState): void {
+    const table = tables[0] as StateTable;
+    if (table.changedBytes < LARGE_BYTES) return;
+    const names = this.#large.get(partition) ?? new Set();
+    for (const { key, value } of table.changes()) if (bytesOf(value) >= LARGE_BYTES) names.add(key);
+    this.#large.set(partition, names);
+  }
+
+  /** It has no commit that would refuse an entry, so the switch asks first. @throws if the state topic would */
+  checkSizes(): void {
+    const { config, services } = this.#live;
+    const topic = services.topics.named(stateTopicOf(config.storedName));
+    for (const [partition, names] of this.#large)
+      for (const key of names) {
+        const value = this.states.get(partition)?.tables[0]?.peek(key);
+        const event = services.topics.complete(stateEvent({ partition, operator: STEPS_OPERATOR, key, value }), '/');
+        const fault = topic.faultOf(event)?.split(' is too large: ').at(-1);
+        if (fault === undefined) continue;
+        const owner = JSON.stringify(this.#parts.links[0]?.operator.keyOfEntry?.(key)?.slice(0, 200) ?? null);
+        throw new Error(`the state of step ${key.split(':')[1]} for key ${owner} is too large: ${fault}`);
+      }
   }
 
   /** An outage is not the fault of its event, so skipping that would only give wrong values. */
-  #onFailed(what: string, { message, isUnavailable }: Pick<Failure, 'message' | 'isUnavailable'>): void {
+  #onFailed(kind: string, id: string, { message, isUnavailable }: Pick<Failure, 'message' | 'isUnavailable'>): void {
+    const what = `${kind} ${id}`;
     if (isUnavailable) throw new Error(`${what} cannot be handled now: ${message}`);
     if (!this.#options.skipFailed)
       throw new Error(`${what} has failed: ${message}. Fix the cause, or set skipFailed (--skip-failed)`);
     this.failed += 1;
-    this.#firstFailure ??= `${what}: ${message}`;
+    this.uncounted.onFailed(id);
+    this.#options.onSkipped?.(id);
+    this.firstFailure ??= `${what}: ${message}`;
   }
 
   /** Deletes all that it has computed. Never rejects. */
@@ -223,12 +287,8 @@ export class Shadow {
     const reason = new Error('the backfill has ended');
     this.#parts.closing.abort(reason);
     this.#calls?.close(reason);
-    for (const { copy, remove } of this.#copies) {
-      await copy.close();
-      await remove?.().catch((error: unknown) =>
-        this.#live.services.seams.log.warn(`the files of its backfill stay until the next start: ${messageOf(error)}`),
-      );
-    }
+    for (const copy of this.#copies) await copy.close();
+    await this.#scratch.remove();
   }
 }
 

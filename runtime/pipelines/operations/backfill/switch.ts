@@ -1,37 +1,38 @@
 /**
  * Gives the definition the state and the values of its backfill, while it stands still (E753). Each line is one commit or several:
  *
- *     note the switch            from here on, a crash leaves a finding
- *     copy the steps' entries    into their next generation, which nothing reads yet
+ *     note the switch            from here on, the next start repeats it after a crash
+ *     copy the steps' entries    into their next generation, which nothing reads yet. A failure takes both steps back
  *     change the generation      in one commit for all partitions
  *     write the differences      each key and each window in one record
- *     delete the old entries     from here on, the definition runs between the commits
+ *     close the counted letters  from here on, the definition runs between the commits
+ *     delete the old entries
  *     remove the note
  */
 
+import { tablesIn } from '../../../../core/events/backfill/branch.ts';
 import type { Difference } from '../../../../core/events/backfill/new-values.ts';
-import { CLOCK_ENTRY } from '../../../../core/events/operators/event-clock.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
 import { bytesOf } from '../../../../core/events/operators/state-values.ts';
-import type { NameRange, TableEdit } from '../../../../core/events/operators/table-edit.ts';
+import { roundAfter } from '../../../../core/events/reprocess/round.ts';
 import { placeOfKey } from '../../../../core/events/state/kept-values.ts';
-import type { StepMove, SwitchPlan } from '../../../../core/hooks/backfill-access.ts';
-import { raceAbort } from '../../../kit/race-abort.ts';
+import type { StepMove, SwitchPlan, WantedSwitch } from '../../../../core/hooks/backfill-access.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
-import { tableMemory } from '../../streams/tables/table-memory.ts';
+import { roomCheckOf } from '../../event-path/commit/key-records.ts';
+import { checkRows } from './compacted-rows.ts';
 import type { Cut, LiveDefinition } from './live.ts';
 import type { Plan } from './plan.ts';
 import type { Shadow } from './shadow.ts';
-
-const RECORDS_MAX = 2000;
-const BYTES_MAX = 2 << 20;
+import { BYTES_MAX, ownEntriesOf, type Puts, requireCommit, TableEdits } from './table-edits.ts';
 
 interface SwitchParts {
   readonly plan: Plan;
   readonly shadow: Shadow;
   readonly cut: Cut;
+  readonly options: WantedSwitch['options'];
 }
 
 interface Partition extends SwitchPlan {
@@ -40,43 +41,77 @@ interface Partition extends SwitchPlan {
   readonly table: StateTable;
 }
 
+/** The switch has failed before the definition had anything of the backfill. */
+export class TakenBack extends Error {}
+
 export class Switch {
   readonly #live: LiveDefinition;
   readonly #parts: SwitchParts;
   readonly #partitions: readonly Partition[];
-  readonly #recordsMax: number;
+  readonly #edits: TableEdits;
   readonly #rest = this.#lastCommits();
   #isFinished = false;
 
   constructor(live: LiveDefinition, parts: SwitchParts) {
-    const { plan, shadow, cut } = parts;
+    const { plan, shadow, cut, options } = parts;
     this.#live = live;
     this.#parts = parts;
-    this.#recordsMax = Math.min(RECORDS_MAX, live.sink.intake.store.topic.batchMax);
+    this.#edits = new TableEdits(live);
+    const wanted = { ...plan, options, round: roundAfter('', live.services.seams.clock.now()) };
     this.#partitions = cut.states.map((state) => ({
-      ...live.recipe.planSwitch(cut.lists.get(state.partition) ?? {}, plan.branch, plan.cutoff),
+      ...live.recipe.planSwitch(cut.lists.get(state.partition) ?? {}, wanted),
       state,
       table: shadow.states.get(state.partition)?.tables[0] as StateTable,
     }));
   }
 
+  /** @throws if it would lose a row, or if a topic or the store of keys would refuse what the switch has to write */
+  async check(): Promise<void> {
+    const { intake } = this.#live.sink;
+    this.#parts.shadow.checkSizes();
+    for await (const _ of checkRows(this.#live, this.#parts));
+    if (intake.store.mirror.isOnDisk) return;
+    const checkRoom = roomCheckOf(intake);
+    for await (const { key, change } of this.#differences()) if (change.type === 'replace') checkRoom(key, change.text);
+  }
+
   /** Call it while the definition stands still. @returns how many values have changed */
-  async run(tables: readonly string[]): Promise<number> {
+  async run(): Promise<number> {
     await this.#editAll(({ lists }) => [[DEFINITION_ENTRY, lists.begun]]);
-    await this.#forEachMove(async (partition, move) => {
-      if (move.isAdded) return;
-      // An earlier switch may have been interrupted here.
-      for await (const _ of this.#drop(partition, move.own));
-      await this.#copy(partition, move);
-    });
+    await this.#copyAll();
     await this.#editAll((partition) => [
       [DEFINITION_ENTRY, partition.lists.switched],
-      ...this.#firstClockOf(partition),
+      ...ownEntriesOf(this.#parts.cut, partition.state.partition, partition.table),
     ]);
     await this.#forEachMove(async (partition, move) => move.isAdded && (await this.#copy(partition, move)));
-    const changed = await this.#writeDifferences(tables);
+    const changed = await this.#writeDifferences();
     await this.#finishIfStopping();
     return changed;
+  }
+
+  async #copyAll(): Promise<void> {
+    const clear = async (partition: Partition, { own, isAdded }: StepMove): Promise<void> => {
+      if (!isAdded) for await (const _ of this.#edits.drop(partition.state, own));
+    };
+    try {
+      // An earlier switch may have been interrupted here.
+      await this.#forEachMove(clear);
+      await this.#forEachMove(async (partition, move) => move.isAdded || (await this.#copy(partition, move)));
+    } catch (cause) {
+      await this.#forEachMove(clear);
+      await this.#editAll(({ state }) => [[DEFINITION_ENTRY, this.#parts.cut.lists.get(state.partition)]]);
+      throw new TakenBack(this.#reasonOf(cause), { cause });
+    }
+  }
+
+  /** On Kafka, only a refusal shows a topic's limit. */
+  #reasonOf(cause: unknown): string {
+    try {
+      this.#parts.shadow.checkSizes();
+      return messageOf(cause);
+    } catch (error) {
+      return messageOf(error);
+    }
   }
 
   /** Call it after `run`, once the definition runs again. */
@@ -97,7 +132,8 @@ export class Switch {
 
   async *#lastCommits(): AsyncGenerator<void> {
     for (const partition of this.#partitions)
-      for (const range of partition.moves.flatMap(({ others }) => others)) yield* this.#drop(partition, range);
+      for (const range of partition.moves.flatMap(({ others }) => others))
+        yield* this.#edits.drop(partition.state, range);
     await this.#editAll(({ lists }) => [[DEFINITION_ENTRY, lists.finished]]);
   }
 
@@ -105,16 +141,11 @@ export class Switch {
     for (const partition of this.#partitions) for (const move of partition.moves) await act(partition, move);
   }
 
-  /** A definition has no clock before its first step with state. Its time would otherwise wait for the next event. */
-  #firstClockOf({ state, table }: Partition): NonNullable<TableEdit['puts']> {
-    return this.#parts.cut.watermarks.has(state.partition) ? [] : [[CLOCK_ENTRY, table.peek(CLOCK_ENTRY)]];
-  }
-
   async #copy({ state, table }: Partition, { from: prefix, to }: StepMove): Promise<void> {
-    for (let from = prefix; ; ) {
+    for (let from = prefix; ;) {
       const puts: [string, unknown][] = [];
       let bytes = 0;
-      for (const name of table.names(from, this.#recordsMax)) {
+      for (const name of table.names(from, this.#edits.recordsMax)) {
         if (!name.startsWith(prefix) || bytes >= BYTES_MAX) break;
         const value = table.peek(name);
         puts.push([to + name.slice(prefix.length), value]);
@@ -122,51 +153,33 @@ export class Switch {
         from = `${name}\0`;
       }
       if (puts.length === 0) return;
-      await this.#commit(new Map([[state, { puts }]]));
+      await this.#edits.commit(new Map([[state, { puts }]]));
     }
   }
 
-  /** It yields between its commits. */
-  async *#drop({ state }: Partition, { from: first, below }: NameRange): AsyncGenerator<void> {
-    for (let from: string | null = first; from !== null; ) {
-      from = await this.#commit(new Map([[state, { drop: { from, below, max: this.#recordsMax } }]]));
-      if (from !== null) yield;
-    }
+  async #editAll(putsOf: (partition: Partition) => Puts): Promise<void> {
+    await this.#edits.commit(new Map(this.#partitions.map((one) => [one.state, { puts: putsOf(one) }])));
   }
 
-  async #editAll(putsOf: (partition: Partition) => NonNullable<TableEdit['puts']>): Promise<void> {
-    await this.#commit(new Map(this.#partitions.map((partition) => [partition.state, { puts: putsOf(partition) }])));
-  }
-
-  /** @returns where a `drop` continues */
-  async #commit(edits: ReadonlyMap<PartitionState, TableEdit>): Promise<string | null> {
-    const { runner, sink, services } = this.#live;
-    await takeTurn(services.seams.clock);
-    await tableMemory.makeRoom();
-    sink.closing.throwIfAborted();
-    for (const state of edits.keys())
-      if (!runner.states.has(state)) throw new Error(`partition ${state.partition} has moved`);
-    const { outcome, next } = await runner.edit(edits);
-    const settled = new Promise<boolean>((resolve) => sink.parts.executor.commitResult(outcome, resolve));
-    sink.onChange();
-    requireCommit(await raceAbort(settled, sink.closing));
-    return next;
-  }
-
-  async #writeDifferences(tables: readonly string[]): Promise<number> {
+  async *#differences(): AsyncGenerator<Difference> {
     const { plan, shadow } = this.#parts;
     const { mirror } = this.#live.sink.intake.store;
     const { clock } = this.#live.services.seams;
+    for (const one of shadow.values.differences((use) => mirror.read(use), tablesIn(plan.branch.stored), plan.cutoff)) {
+      if (isTurnOver(clock)) await takeTurn(clock);
+      if (one !== null) yield one;
+    }
+  }
+
+  async #writeDifferences(): Promise<number> {
     let [changed, chars] = [0, 0];
     const page: Difference[] = [];
-    for (const one of shadow.values.differences((use) => mirror.read(use), tables, plan.cutoff?.fromMs ?? null)) {
-      if (isTurnOver(clock)) await takeTurn(clock);
-      if (one === null) continue;
+    for await (const one of this.#differences()) {
       page.push(one);
       changed += Number(one.isOfValue);
       chars += one.change.text?.length ?? 0;
       // A key may also lose the note of its deletion.
-      if (2 * page.length < this.#recordsMax && chars < BYTES_MAX) continue;
+      if (2 * page.length < this.#edits.recordsMax && chars < BYTES_MAX) continue;
       await this.#write(page.splice(0));
       chars = 0;
     }
@@ -175,11 +188,11 @@ export class Switch {
   }
 
   async #write(differences: readonly Difference[]): Promise<void> {
-    requireCommit((await this.#live.sink.parts.kept?.replace(differences)) === true);
+    requireCommit((await this.#live.sink.parts.kept?.replace(differences, this.#live.partitions)) === true);
     if (this.#parts.plan.cutoff !== null) await this.#forgetWindows(differences);
   }
 
-  /** With `from`, a table has kept its entries, also those for the windows that are deleted now. */
+  /** A table that lacks events has kept its entries, also those for the windows that are deleted now. */
   async #forgetWindows(differences: readonly Difference[]): Promise<void> {
     for (const { state, lists } of this.#partitions) {
       const names = differences.flatMap(({ key, change }) =>
@@ -188,11 +201,7 @@ export class Switch {
           : [],
       );
       if (names.length > 0)
-        await this.#commit(new Map([[state, { puts: names.map((name) => [name, undefined] as const) }]]));
+        await this.#edits.commit(new Map([[state, { puts: names.map((name) => [name, undefined] as const) }]]));
     }
   }
-}
-
-function requireCommit(isCommitted: boolean): void {
-  if (!isCommitted) throw new Error('a commit was refused, as on a full disk or in a rebalance');
 }

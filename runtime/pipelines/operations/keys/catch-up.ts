@@ -114,7 +114,7 @@ async function hasHandled(
 
 function checkNotHeld(running: RunningPipelines, pipeline: string): void {
   const held = running.named(pipeline).stages.sink?.sink.heldBecause;
-  if (held != null) throw new RangeError(`pipeline ${pipeline} is held: ${held}`);
+  if (held != null) throw new RangeError(`pipeline ${pipeline} is blocked: ${held}`);
 }
 
 /** For the `catchUp` of another process. They count only once the windows have closed that nothing holds. */

@@ -1,8 +1,7 @@
-/** The caller's side of a decision about many runs (E470): stores it, and waits until they have handled it. */
+/** The caller's side of a decision about many runs (E470): stores it, and waits for its count. */
 
 import type { Decided, DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
-import { countNotesOf } from '../../../../core/events/scheduling/decision.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import type { Sink } from '../../sink/sink.ts';
 
@@ -13,7 +12,7 @@ export async function commandRuns(
   request: DecisionRequest,
 ): Promise<Decided> {
   const { signal } = running.ended;
-  for (let isStored = false; ; ) {
+  for (let isStored = false; ;) {
     const name = running.checked.pipelines.find(({ config }) => config.storedName === storedName)?.config.name;
     if (name === undefined || signal.aborted) throw closedError(request, isStored);
     const pipeline = running.byName.get(name);
@@ -28,9 +27,9 @@ export async function commandRuns(
         const isPaused = !isStored && sink.isPaused && pipeline?.status().state === 'paused';
         if (!isStored) await store(sink, request);
         isStored = true;
-        const count =
-          isPaused && request.command === 'cancel' ? await sink.runs.decisions.countSelected(request.id) : undefined;
-        return count === undefined ? await untilHandled(sink, request) : { count, isStored };
+        const { decisions } = sink.runs;
+        const count = isPaused && request.command === 'cancel' ? await decisions.countSelected(request.id) : undefined;
+        return count === undefined ? { count: await decisions.count(request.id) } : { count, isStored };
       }
     } catch (error) {
       if (sink?.isRunning) throw error;
@@ -49,13 +48,6 @@ async function store(sink: Sink, request: DecisionRequest): Promise<void> {
   const problem = hasReserve ? null : disk?.problemAt('full');
   if (problem) throw new Error(`the ${request.command} was not stored: ${problem}`);
   await sink.runs?.decisions.decide(request);
-}
-
-async function untilHandled(sink: Sink, { id }: DecisionRequest): Promise<Decided> {
-  const { store } = sink.intake;
-  await sink.runs?.decisions.untilOver(id);
-  const counts = await store.query(() => store.notes(countNotesOf(id)));
-  return { count: counts.reduce((sum, { text }) => sum + Number(text), 0) };
 }
 
 function closedError({ command }: DecisionRequest, isStored: boolean): RequestError {

@@ -5,7 +5,6 @@
 
 import type { Observable } from 'rxjs';
 import type { Decided, DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
-import type { EntryPage } from '../../../../core/events/entries/stored-entries.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import type { StreamEnd, StreamHold, StreamItem } from '../../../../core/events/key-streams/stream-reader.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
@@ -17,7 +16,12 @@ import type { QueueCalls } from '../../../../core/events/scheduling/queue-calls.
 import type { RemovalCutoff, RemovalFate } from '../../../../core/events/scheduling/removal.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
-import { type CountOptions, checkString } from '../../../../core/events/state/state-pages.ts';
+import {
+  type CountOptions,
+  checkString,
+  type StatePage,
+  type StatePageRequest,
+} from '../../../../core/events/state/state-pages.ts';
 import type { StatesItem } from '../../../../core/events/state/state-updates.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { withCode } from '../../../../core/kit/errors.ts';
@@ -29,11 +33,12 @@ import type { KeyStates } from '../../base/state/key-states.ts';
 import type { StatesSelection } from '../../base/state/selected-states.ts';
 import { countStates } from '../../keys/count-states.ts';
 import { followStream, type Whole } from '../../keys/key-streams/follow-stream.ts';
+import { sortedStates } from '../../keys/sorted-states.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { logsFor, writerOf } from '../../lifecycle/services.ts';
 import { type CatchUpOptions, catchUp, type Offsets, ownOffsets, type Reach, reachedOffsets } from './catch-up.ts';
 import { commandRuns } from './command-runs.ts';
-import { Histories, type HistoryRequest } from './histories.ts';
+import { type HistoryPage, type HistoryRequest, historyPageOf } from './histories.ts';
 import { ownerOfKey, ownersUnlessOwn } from './key-owners.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
 import { Removal, type RemovalOptions, type RemovalPage, type RunsToRemove } from './removal.ts';
@@ -47,7 +52,6 @@ export class KeyOperations {
   readonly #running: RunningPipelines;
   /** By intake. */
   readonly #setters = new WeakMap<object, StateSetter>();
-  #histories: Histories | undefined;
 
   constructor(running: RunningPipelines) {
     this.#running = running;
@@ -77,9 +81,13 @@ export class KeyOperations {
   }
 
   /** One page of `Runtime.historyOf`. */
-  async historyOf(request: HistoryRequest): Promise<EntryPage<unknown>> {
-    this.#histories ??= new Histories((text) => this.#running.services.seams.log.warn(text));
-    return await this.#histories.pageOf(this.tableOf(request.pipeline), request);
+  async historyOf(request: HistoryRequest): Promise<HistoryPage> {
+    return await historyPageOf(this.tableOf(request.pipeline), request);
+  }
+
+  /** One page of `Runtime.states` with `orderBy`. */
+  async sortedStates(pipeline: string, request: StatePageRequest, signal?: AbortSignal): Promise<StatePage> {
+    return await sortedStates(this.tableOf(pipeline), request, { clock: this.#running.services.seams.clock, signal });
   }
 
   /** See `Runtime.countStates`. */
@@ -88,7 +96,11 @@ export class KeyOperations {
       throw new TypeError("countStates needs the name of a label, such as { by: 'status' }");
     if (options.prefix !== undefined) checkString(options.prefix, 'prefix');
     const table = this.tableOf(pipeline);
-    return await countStates(table.all, { ...options, prefix: table.storedKeyOf(options.prefix ?? '') });
+    const { by, prefix = '' } = options;
+    const hasJobs = by === 'status' && this.statesOf(pipeline).view?.runs?.startRules.isJob;
+    const withCancels = hasJobs ? await this.peeksOf(pipeline).lists.countsByStatus(prefix) : null;
+    if (withCancels !== null) return withCancels;
+    return await countStates(table.all, { ...options, prefix: table.storedKeyOf(prefix) });
   }
 
   /** One page of `Runtime.tasks`. */
@@ -203,6 +215,12 @@ export class KeyOperations {
     return await commandRuns(this.#running, this.statesOf(pipeline).storedName, request);
   }
 
+  /** Waits until the records show the cancels of selections, unless the pipeline is paused. */
+  async untilSwept(pipeline: string): Promise<void> {
+    if (this.statesOf(pipeline).view?.runs?.startRules.isJob)
+      await this.#handlingSink(pipeline)?.runs?.decisions.untilSwept();
+  }
+
   /** See `RunsHandle.remove`. */
   async removeRuns(pipeline: string, which: RunsToRemove, options: RemovalOptions): Promise<number> {
     this.#checkHasRuns(pipeline);
@@ -265,7 +283,7 @@ export class KeyOperations {
     const running = this.#running.named(pipeline);
     const { intake } = running;
     if (intake === null || !intake.isStarted) throw new RangeError(`pipeline ${pipeline} has not started`);
-    if (running.status().state === 'paused')
+    if (running.state === 'paused')
       throw new RangeError(`pipeline ${pipeline} is paused, and this change runs among its events: resume it first`);
     const { storedName } = this.#running.configOf(pipeline);
     const services = logsFor(pipeline, this.#running.services);

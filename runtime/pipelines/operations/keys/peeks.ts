@@ -10,6 +10,7 @@ import { outdates, type Reading, type StateView } from '../../../../core/events/
 import { type CurrentKey, committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
+import { DECISION_NOTES } from '../../../../core/events/scheduling/decision.ts';
 import { parseState } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { keyNoteRange } from '../../../../core/events/state/record-format.ts';
@@ -24,6 +25,7 @@ import type { Comparison, KeyStates, Touch } from '../../base/state/key-states.t
 import type { Whole } from '../../keys/key-streams/follow-stream.ts';
 import type { UnreadEvents } from '../../keys/unhandled/unhandled-events.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import type { Decisions } from '../../runs/decisions/decisions.ts';
 import type { Sink } from '../../sink/sink.ts';
 import { runningKeysOf } from '../../tasks/task-stage.ts';
 import { type Activity, RunLists } from './run-lists.ts';
@@ -118,7 +120,7 @@ export class Peeks {
     const stopListening = onAnyAbort([this.#running.ended.signal, signal], changes.end);
     const stopTimer = startTimer(waitMs, changes.end);
     try {
-      for (let reading = await this.#firstReading(probe, query); ; ) {
+      for (let reading = await this.#firstReading(probe, query); ;) {
         const { value, next, awaits } = reading;
         // Not during the read, which may be discarded: the next one could pick a later run.
         probe.awaits = this.#states.view?.runs?.resultIn && awaits;
@@ -227,16 +229,27 @@ export class Peeks {
     return this.#states.commits$(compare, { subject: [this.#config.name, query], onPosition });
   }
 
-  /** Returns a page of `Runtime.states` with a `query`. It reads only committed records, and ignores unhandled events. */
+  /** Returns a page of `Runtime.states` with a `query`. It applies no unhandled event but a selection's cancel. */
   async page(request: StatePageRequest, query: unknown): Promise<StatePage> {
     const { currentKey } = await this.#activity('all');
     return await this.#states.entries(request, (records, key) => this.#answer(currentKey(records, key), query).value);
   }
 
-  /** Calls `read` for each key, with its committed records only. */
+  /** Calls `read` for each key, with its committed records and the cancel of a selection. */
   async committed<Value>(keys: readonly string[], read: (key: CurrentKey) => Value): Promise<readonly Value[]> {
     const { currentKey } = await this.#activity('all');
     return await this.#states.show(null, (records) => keys.map((key) => read(currentKey(records, key))));
+  }
+
+  /** @internal The keys whose events wait behind a pause or a backlog. */
+  async unhandledKeys(prefix: string, limit: number): Promise<readonly string[]> {
+    const sink = this.#sinkNow;
+    return sink?.isRunning ? await sink.parts.bars.unhandled.keys(prefix, limit) : [];
+  }
+
+  /** @internal */
+  get isPaused(): boolean {
+    return this.#sinkNow?.isPaused === true;
   }
 
   /** @internal */
@@ -246,7 +259,19 @@ export class Peeks {
       states: this.#states,
       clock: this.#running.services.seams.clock,
       activity: (scope) => this.#activity(scope),
+      decisions: () => this.#decisionsOnceRunning(),
     });
+  }
+
+  get #decisions(): Decisions | undefined {
+    return this.#sinkNow?.runs?.decisions;
+  }
+
+  /** Only a running sink follows the decisions. So during a reload, a list waits for the next one if a decision is open. */
+  async #decisionsOnceRunning(): Promise<Decisions | undefined> {
+    if (this.#sinkNow?.isRunning) return this.#decisions;
+    const isOpen = await this.#states.query((records) => records.noteNames({ ...DECISION_NOTES, limit: 1 }).length > 0);
+    return isOpen ? (await this.#sink()).runs?.decisions : undefined;
   }
 
   async #activity(scope: 'all' | 'local'): Promise<Activity> {
@@ -254,7 +279,10 @@ export class Peeks {
     const sink = this.#sinkNow;
     return {
       runningKeys: () => new Set([...stages.map(([key]) => key), ...(sink?.tasks ? runningKeysOf(sink.tasks) : [])]),
-      currentKey: (records, key) => this.#currentKey(records, key, { sink, stages }),
+      currentKey: (records, key) => ({
+        ...this.#currentKey(records, key, { sink, stages }),
+        unhandled: this.#decisions?.cancelEventsOf(key) ?? [],
+      }),
     };
   }
 

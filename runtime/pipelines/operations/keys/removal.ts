@@ -26,8 +26,7 @@ const PATIENCE = { busyMs: 5000, ownerMs: 60_000 };
 
 /** These keys, or those with a prefix and one of some statuses. */
 export type RunsToRemove =
-  | { readonly keys: readonly string[] }
-  | { readonly prefix: string; readonly statuses: readonly string[] };
+  { readonly keys: readonly string[] } | { readonly prefix: string; readonly statuses: readonly string[] };
 
 export interface RemovalPage {
   /** The pipeline's stored name. */
@@ -96,6 +95,7 @@ export class Removal {
     // Those events may have to pass operators first.
     if (handling !== this.#pipeline) await catchUp(this.#pipeline);
     const ends = await catchUp(handling);
+    await this.#running.byName.get(handling)?.stages.sink?.sink.runs?.decisions.untilSwept();
     this.#warnOfOpenSelection(handling);
     const caughtUpMs = seams.clock.elapsedMs();
     return () => {

@@ -85,7 +85,7 @@ export async function keysWithTimeline(
 function keysIn(store: PipelineStore, start: string, limit: number): readonly string[] {
   const keys: string[] = [];
   const prefix = searchPrefix(start);
-  for (let from = prefix; keys.length < limit; ) {
+  for (let from = prefix; keys.length < limit;) {
     const [note] = store.notes({ from, before: ABOVE_ENTRIES, limit: 1 });
     if (note === undefined || !note.name.startsWith(prefix)) break;
     const key = keyInName(note.name);

@@ -11,7 +11,7 @@ interface Parts {
   readonly local: {
     erase(topic: string, request: { rule: EraseRule; ends: readonly number[]; isDryRun: boolean }): Promise<unknown>;
   };
-  readonly services: Pick<PipelineServices, 'topics' | 'rounds' | 'closing'>;
+  readonly services: Pick<PipelineServices, 'topics' | 'rounds' | 'keyStates' | 'closing'>;
 }
 
 /** Removes the state that a reprocess has replaced. Call it once the stores are purged, because it takes their tombstones too. */
@@ -38,7 +38,8 @@ export async function leftUnderKeys(
     const inputs = inputsOf(config).length > 0 ? inputsOf(config) : [config.topic];
     const answers = await Promise.all(inputs.map((topic) => mayHaveHadKeys(topic, erased, services)));
     const hasState = operators.some(({ recipe }) => recipe.stateless !== true);
-    const found = answers.includes(true) ? leftUnderOtherKeys(config, { hasState }) : null;
+    const hasTables = (services.keyStates.get(config.name)?.tables.length ?? 0) > 0;
+    const found = answers.includes(true) ? leftUnderOtherKeys(config, { hasState, hasTables }) : null;
     if (found !== null) left.push(found);
   }
   return left;

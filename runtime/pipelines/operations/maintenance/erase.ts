@@ -23,9 +23,12 @@ import {
 } from '../../../../core/events/erase/erase-plan.ts';
 import { outputsToErase } from '../../../../core/events/erase/erased-outputs.ts';
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
+import { erasedMsIn, erasedPath } from '../../../../core/events/erase/last-erase.ts';
 import { isShared, keysIn } from '../../../../core/events/operators/shared-entries.ts';
 import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
+import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
 import { tableLeadsIn } from '../../../../core/events/state/kept-values.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
@@ -33,10 +36,12 @@ import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
 import { replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
+import { updateJson } from '../../../events/shared/znodes.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
+import { ERASED_EVENT } from '../../base/topics/erased-events.ts';
 import { ownTopicPath } from '../../base/topics/own-topic.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { CatalogAccess } from '../../lifecycle/catalog-access.ts';
@@ -93,12 +98,11 @@ export interface ErasureOptions {
   readonly running: ReadonlyMap<string, Pipeline>;
   readonly services: Pick<
     PipelineServices,
-    'topics' | 'rounds' | 'znodes' | 'openTopic' | 'otherPools' | 'merges' | 'seams' | 'closing'
+    'topics' | 'rounds' | 'keyStates' | 'znodes' | 'openTopic' | 'otherPools' | 'merges' | 'seams' | 'closing'
   >;
   readonly discardLetters: (pipeline: string, keys: KeySelection) => Promise<unknown>;
 }
 
-const ERASED_EVENT = 'threadkeeper.erased';
 const EXAMPLES_MAX = 20;
 const COPIES: NotErased = {
   kind: 'copies',
@@ -192,6 +196,7 @@ export class Erasure {
     try {
       return await this.#run();
     } finally {
+      RANGE_KEYS.clear();
       if (this.#merging.length > 0) this.#options.services.merges().resume();
     }
   }
@@ -243,6 +248,7 @@ export class Erasure {
     for (const { intake } of this.#sinks) intake.gate.close(this.#keys);
     try {
       local.writeIntent(intent);
+      if (intent.ends === null) await this.#wait(this.#noteInDefinitions());
       if (this.#merging.length > 0) await this.#options.services.merges().suspend();
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.subscription.joined())));
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.loaded())));
@@ -257,6 +263,7 @@ export class Erasure {
         await this.#wait(Promise.resolve(role?.untilAllForgot?.()));
         if (this.#isLeader) await this.#writeTombstones();
         await this.#wait(Promise.all(this.#sinks.map(({ parts }) => parts.erasedUnread.mark(this.#keys))));
+        if (this.#isLeader) await this.#wait(this.#hideExternal());
       }
       const ends = intent.ends ?? (await this.#localEnds());
       local.writeIntent({ ...intent, ends });
@@ -273,6 +280,13 @@ export class Erasure {
     } finally {
       for (const { intake } of this.#sinks) intake.gate.open();
     }
+  }
+
+  async #noteInDefinitions(): Promise<void> {
+    const { znodes, seams: time, closing: signal } = this.#options.services;
+    const noted = (json: unknown) => ({ atMs: Math.max(erasedMsIn(json) ?? 0, Math.ceil(time.clock.now())) });
+    const paths = this.#configs.flatMap((one) => (definedSteps(one) === null ? [] : erasedPath(one.storedName)));
+    await Promise.all(paths.map((path) => updateJson({ znodes, path, time, signal }, noted)));
   }
 
   /** Forwarded events pass no gate at their home. They can arrive until every process has closed its gates and finished its writes. */
@@ -309,6 +323,13 @@ export class Erasure {
       for (let at = 0; at < tombstones.length; at += propagator.batchMax)
         await propagator.publish(topics.completeAll(tombstones.slice(at, at + propagator.batchMax), '/api'), closing);
     }
+  }
+
+  /** Their records stay, so readers have to skip them. */
+  async #hideExternal(): Promise<void> {
+    const { topics, closing } = this.#options.services;
+    for (const { letters } of this.#pipelines) await letters.find();
+    for (const name of this.#external()) await topics.get(name)?.erased?.hide(this.#keys, closing);
   }
 
   /** Only the topic itself knows which keys of a prefix it has. */
@@ -464,11 +485,6 @@ export class Erasure {
       for (const topic of inputsOf(merge).filter((one) => this.#topics.has(one))) {
         if (!this.#topics.has(merge.topic))
           left.push({ kind: 'pipeline', detail: `pipeline ${merge.name} keeps what it has read from topic ${topic}` });
-        if (this.#external().includes(topic))
-          left.push({
-            kind: 'external',
-            detail: `pipeline ${merge.name} still merges the unread records of topic ${topic}: if it lags, erase again after catchUp`,
-          });
       }
     }
     for (const other of this.#options.config.pipelines) {
@@ -502,7 +518,7 @@ export class Erasure {
         ? 'it gets tombstones, and keeps the records until compaction'
         : 'it keeps the records';
       const isRead = this.#configs.some((one) => isReader(one) && one.topic === topic);
-      const unread = isRead ? '. Unread ones are skipped, but a seek can bring them back' : '';
+      const unread = isRead ? '. Your pipelines skip them' : '';
       return { kind: 'external', detail: `topic ${topic} is external: ${until}${unread}` };
     });
     if (others.length > 0) left.push({ kind: 'topics', detail: `these topics are not covered: ${others.join(', ')}` });

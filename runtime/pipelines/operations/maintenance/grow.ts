@@ -80,6 +80,7 @@ async function checkReaders({ running, topic, readers, from, refuse }: Attempt):
   for (const { name, stages } of running.all()) {
     const intake = stages.sink?.sink.intake;
     if (intake?.topic.name !== topic) continue;
+    await stages.sink?.sink.runs?.decisions.untilSwept();
     if (stages.sink?.sink.runs?.decisions.isOpen) refuse(unfinishedText(name));
     if (await intake.noticesGrowth()) continue;
     await intake.subscription.joined();

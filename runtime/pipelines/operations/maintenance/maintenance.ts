@@ -6,6 +6,8 @@ import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/ev
 import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
+import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
+import { type IsCounted, withoutCounted } from '../../../../core/events/results/set-aside.ts';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
@@ -21,6 +23,7 @@ import {
   type OwnSelection,
   type RedriveOptions,
   type RedriveReport,
+  type RestOfLetter,
   redrive,
 } from '../../event-path/dead-letters/redrive.ts';
 import { DRAIN_TIMEOUT_MS, type Lifecycle } from '../../lifecycle/lifecycle.ts';
@@ -29,6 +32,7 @@ import { roundsIn, type StoredRounds } from '../../lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { logsFor, writerOf } from '../../lifecycle/services.ts';
 import { Backfills } from '../backfill/backfills.ts';
+import type { OpenLetters } from '../backfill/failed-events.ts';
 import type { BackfillRequest } from '../backfill/request.ts';
 import { MissingStarts } from '../notices/missing-starts.ts';
 import { QuietWatch } from '../notices/quiet-watch.ts';
@@ -83,7 +87,37 @@ export class Maintenance {
     this.time = new TimeOperations(running, options.others ?? NO_OTHERS);
     const follow = running.services.notices.until(running.services.closing);
     for (const Source of [MissingStarts, QuietWatch, ReprocessProgress]) follow(new Source(running));
-    this.backfills = new Backfills(running, follow);
+    this.backfills = new Backfills(running, {
+      follow,
+      backfill: (table, options) => this.backfill(table, options),
+      letters: this.#openLetters(),
+      closeSetAside: (pipeline, isCounted) => this.closeSetAside(pipeline, isCounted),
+    });
+  }
+
+  #openLetters(): OpenLetters {
+    const shared = this.#options.others?.letters;
+    const own = (pipeline: string) => this.#running.named(pipeline).letters;
+    return {
+      count: async (pipeline) => {
+        while (this.#recalling === undefined) await this.#running.waitForSink();
+        await this.#recalling;
+        return (await shared?.count(pipeline)) ?? own(pipeline);
+      },
+      list: async (pipeline) => (await shared?.list(pipeline)) ?? own(pipeline).list(),
+      visit: async (pipeline, see) => {
+        const restOf: RestOfLetter = (letter) => {
+          see(letter);
+          return letter;
+        };
+        const { incomplete } = await this.#redrive({ pipeline, dryRun: true, shownMax: 0 }, { restOf });
+        if (incomplete !== undefined) throw new Error(incomplete);
+      },
+      visitAll: async (pipeline, see, signal) => {
+        for await (const events of (await own(pipeline).find())?.propagator.scan(signal) ?? [])
+          for (const letter of events.map(deadLetterIn)) if (letter !== null) see(letter);
+      },
+    };
   }
 
   /** Lets events flow, and takes up what the last run has left: an unfinished erase or reprocess, and dead letters. */
@@ -109,12 +143,15 @@ export class Maintenance {
 
   async reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
     await this.#recalling;
-    return await (await this.#loadReprocessing()).run(pipeline, options);
+    const reprocessing = await this.#loadReprocessing();
+    const { reprocessSeparately } = await import('../reprocess/separation.ts');
+    const run = (given: ReprocessOptions) => reprocessing.run(pipeline, given);
+    return await reprocessSeparately(this.#running, pipeline, options, run);
   }
 
   async backfill(table: string, request: BackfillRequest): Promise<BackfillReport> {
     await this.#recalling;
-    return await this.backfills.run(table, request);
+    return await this.backfills.run(table, { ...request, closeLetters: (...args) => this.closeSetAside(...args) });
   }
 
   /** For a topic of the event log. See state-moves.ts. */
@@ -187,9 +224,10 @@ export class Maintenance {
 
   async #loadReprocessing(): Promise<Reprocessing> {
     const { Reprocessing } = await import('../reprocess/reprocessing.ts');
-    this.#reprocessing ??= new Reprocessing(this.#running, this.#options.others ?? NO_OTHERS, () =>
-      this.time.continue(),
-    );
+    this.#reprocessing ??= new Reprocessing(this.#running, this.#options.others ?? NO_OTHERS, {
+      onRestarted: () => this.time.continue(),
+      closeLetters: (pipeline, restOf) => this.#closeLetters(pipeline, restOf),
+    });
     return this.#reprocessing;
   }
 
@@ -247,6 +285,15 @@ export class Maintenance {
     return warnings.length === 0 ? report : { ...report, warnings };
   }
 
+  /** A dry run that holds up no other operation, unless only its group can read the letters' topic. */
+  async listLetters(options: RedriveOptions, selection: OwnSelection): Promise<RedriveReport> {
+    const dryRun = { ...options, dryRun: true };
+    await this.#recalling;
+    const topic = await this.#running.named(options.pipeline).letters.find();
+    const needsGroup = topic?.canPrepare === true && selection.stored === undefined;
+    return await (needsGroup ? this.redrive(dryRun, selection) : this.#redrive(dryRun, selection));
+  }
+
   /** @param replier  a stored name */
   async redriveRequests(replier: string, replyIds: ReadonlySet<unknown>, discards: boolean): Promise<void> {
     const sinks = this.#running.services.requests.sinksOf(replier);
@@ -254,6 +301,26 @@ export class Maintenance {
     for (const { name, intake } of this.#running.all())
       if (sinks.some((sink) => sink.intake === intake))
         await this.redrive({ pipeline: name, limit: replyIds.size, discards }, { replyIds });
+  }
+
+  /** Closes the dead letters of values that a backfill has counted. The caller has the lock. Logs a failure, and never rejects. */
+  async closeSetAside(pipeline: string, isCounted: IsCounted): Promise<void> {
+    await this.#closeLetters(pipeline, (letter) => withoutCounted(letter, isCounted));
+  }
+
+  async #closeLetters(pipeline: string, restOf: RestOfLetter): Promise<void> {
+    const { services } = this.#running;
+    try {
+      await this.#recalling;
+      const { redriven, incomplete } = await this.#redrive({ pipeline, discards: true, shownMax: 0 }, { restOf });
+      if (incomplete !== undefined) throw new Error(incomplete);
+      if (redriven > 0 && this.#running.named(pipeline).letters.setAside === 0)
+        services.discards.get(pipeline)?.onReprocess();
+    } catch (error) {
+      services.seams.log.warn(
+        `${pipeline}: dead letters of events that are counted now stay until you discard them: ${String(error)}`,
+      );
+    }
   }
 
   /** Discards the dead letters of timers that were set again, by their events' ids. Logs a failure, and never rejects. */
@@ -310,12 +377,17 @@ export class Maintenance {
   async erase(keys: KeysToErase, options: EraseOptions, role?: EraseRole): Promise<EraseResult> {
     const { localTopics: local } = this.#options;
     if (local === undefined) throw new RangeError('the runtime was started without pipelines');
-    const { Erasure, intentOf } = await import('./erase.ts');
+    const [{ Erasure, intentOf }, { checkReach }] = await Promise.all([
+      import('./erase.ts'),
+      import('./erase-reach.ts'),
+    ]);
     const { lock, services } = this.#running;
     return await lock.run(options.dryRun === true ? 'dryRun' : 'erase', async () => {
       services.closing.throwIfAborted();
       const place = this.#erasePlace(local);
       const intent = await intentOf(keys, options, place, (name) => this.#running.configOf(name));
+      // An erase by several processes begins with a preview.
+      if (role === undefined || options.dryRun === true) await checkReach({ ...place, intent }, options);
       const erasure = new Erasure({ ...place, intent, role });
       if (options.dryRun === true) return await erasure.preview();
       await this.#recalling;

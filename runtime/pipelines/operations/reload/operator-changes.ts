@@ -2,9 +2,11 @@
 
 import { DEFINITION_ENTRY, loggedNames, removalNotice } from '../../../../core/events/operators/state-log.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { type Plan, type PlanStep, withoutCode } from '../../../../core/events/plan/plan.ts';
 import { isStored, type StepChanges, stepChanges } from '../../../../core/events/plan/step-changes.ts';
 import { describeChange } from '../../../../core/hooks/state-definition.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import { needsChangeLog } from '../../lifecycle/open-topics.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
@@ -56,8 +58,11 @@ function holdOf(pipeline: ReturnType<RunningPipelines['byName']['get']>, next: C
 }
 
 /** The list of steps that a partition would have after this one. A string says why they cannot continue. */
-function listOf({ operators }: CheckedPipeline, stored: unknown) {
-  return operators[0]?.recipe.backfill?.().listIn({ stored, hasHadEvents: false }, 0);
+function listOf({ operators, config }: CheckedPipeline, list: unknown) {
+  const isMerged = isMergedDefinition(config);
+  // The catalog says whether separate tables can become one.
+  const stored = isMerged && list !== undefined ? { ...propertiesOf(list), isMerged } : list;
+  return operators[0]?.recipe.backfill?.(isMerged).listIn({ stored, hasHadEvents: false }, 0);
 }
 
 function stateWarnings(old: CheckedPipeline, next: CheckedPipeline, ofSteps: StepChanges | null, services: Services) {

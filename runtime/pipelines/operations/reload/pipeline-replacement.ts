@@ -145,6 +145,7 @@ export class PipelineReplacement {
     if (successor !== pipeline) {
       successor.letters.recall(pipeline.letters.list());
       successor.letters.open = pipeline.letters.open;
+      successor.letters.setAside = pipeline.letters.setAside;
       if (pipeline.status().state === 'paused') successor.pause();
     }
     if (this.#topic !== null) successor.take(this.#created, this.#topic);

@@ -24,7 +24,7 @@ import {
 } from '../../base/config/check-pipelines.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
 import { schemasOf } from '../../base/schemas/schemas.ts';
-import { admitted } from '../../lifecycle/catalog-access.ts';
+import { admitted, type Occasion } from '../../lifecycle/catalog-access.ts';
 import { emptyPipeline, type PipelineServices } from '../../lifecycle/make-pipeline.ts';
 import { contextOfTopic, openTopics } from '../../lifecycle/open-topics.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
@@ -44,6 +44,8 @@ export interface ReloadOptions {
    * nothing.
    */
   readonly commit?: () => Promise<void>;
+  /** @internal Default `reload`. */
+  readonly occasion?: Occasion;
 }
 
 export interface ReloadOutcome {
@@ -110,7 +112,7 @@ export class Reload {
     try {
       await this.#stopOld(replacements);
       // Only now is it certain what the old stages leave.
-      const admission = admitted(await catalog.check(wanted, 'reload'), origin);
+      const admission = admitted(await catalog.check(wanted, this.#options.occasion ?? 'reload'), origin);
       await this.#running.upgrade?.({ config: wanted, checked, origin, hooks: services.hooks });
       await this.#changeTopics(todo.steps, checked);
       await openTopics(checked, services, this.#opened);
@@ -227,7 +229,7 @@ export class Reload {
       if (pipeline !== undefined) pipelines.set(config.name, pipeline);
     }
     this.#running.config = this.#effectiveConfig();
-    this.#running.adopt(checked);
+    this.#running.checked = checked;
     services.limiters.configure(this.#running.config.limiters);
     for (const replacement of replacements) replacement.startNew(services);
     // A replaced plugin still gets what was published in its time.

@@ -88,9 +88,9 @@ function* ownWarnings(running: RunningPipelines, part: CheckedPipeline, handler:
     yield `it skips what topic ${topic} holds, including events that its merge has not put there`;
   const inputs = definedSteps(part.config) === null ? [] : [topic, ...inputsOf(part.config)];
   for (const own of inputs.filter((input) => outputsOf(part.config).some((output) => output.topic === input)))
-    yield `it reads topic ${own}, and also writes those events again, so they count twice: read that topic in a second definition, and add --downstream`;
+    yield `it reads topic ${own}, and also writes those events again, so they count twice: read that topic in a second stream, and add --downstream`;
   if (letters.open > 0)
-    yield `${name} keeps its dead letters. Their events are read again, so a redrive would count them twice: discard them first`;
+    yield `${name} closes the dead letters of the events that it reads again. Check any that are left before you redrive them`;
   if (state === 'paused') yield `${name} is paused, and computes nothing until you resume it`;
 }
 
@@ -123,14 +123,22 @@ function actsOnTime({ byName }: RunningPipelines, name: string): boolean {
   return byName.get(name)?.stages.sink?.orders != null;
 }
 
+/** A definition of these steps alone has a clock, but takes a value however late it is. */
+const NEVER_LATE = ['from', 'map', 'mapAsync', 'flatMap', 'filter', 'tap', 'keyBy', 'merge', 'scan', 'keep', 'to'];
+
+function mayRefuseLate(running: RunningPipelines, name: string): boolean {
+  const kinds = running.byName.get(name)?.stages.sink?.sink.parts.options.runner.stepKinds;
+  return actsOnTime(running, name) && kinds?.every((kind) => NEVER_LATE.includes(kind)) !== true;
+}
+
 /** For a redrive: the windows and joins that its events reach may have closed by now. */
 export function redriveWarnings(running: RunningPipelines, name: string): readonly string[] {
   const own = running.checked.pipelines.filter(({ config }) => config.name === name);
   return [...new Set([...own, ...readersIn(running, downstreamOf(running, own))])]
-    .filter(({ config }) => actsOnTime(running, config.name))
+    .filter(({ config }) => mayRefuseLate(running, config.name))
     .map(
       ({ config }) =>
-        `pipeline ${config.name} discards a redriven event as late if its window has closed. To count it: threadkeeper events reprocess ${config.name} --count-late`,
+        `pipeline ${config.name} sets a redriven event aside as late if its window has closed. To count it: threadkeeper events reprocess ${config.name} --count-late`,
     );
 }
 

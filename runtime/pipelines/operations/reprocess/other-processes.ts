@@ -1,6 +1,8 @@
 /** What a reprocess, an advance or a growth asks of the other processes that share its pipelines. They get these requests, so only add members. */
 
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { DueCount } from '../../../../core/events/reprocess/advance.ts';
+import type { LetterCounts } from '../../event-path/dead-letters/dead-letters.ts';
 import type { Closing } from '../../streams/operators/time-orders.ts';
 
 export interface StopRequest {
@@ -33,6 +35,11 @@ export interface WritePause {
 }
 
 export interface OtherProcesses {
+  /** The open dead letters of all processes. */
+  readonly letters?: {
+    count(pipeline: string): Promise<LetterCounts>;
+    list(pipeline: string): Promise<readonly DeadLetter[]>;
+  };
   /** They learn of the reprocess from its znode. @returns what keeps them from having stopped; empty once all have */
   stopOthers(request: StopRequest): Promise<string>;
   /** @throws Error that names the feature, if one that runs the pipeline does not respond */

@@ -7,6 +7,7 @@ import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import { eventsBetween } from '../../streams/feeders/merge-input.ts';
 import {
   checkNoLaterState,
   countLateWarning,
@@ -128,7 +129,7 @@ async function readOf({ services }: RunningPipelines, topic: string, from: Repro
   const isPartial = firsts.some((first) => first > 0);
   return {
     position: { topic, topicId, offsets: firsts },
-    offsets: ends.reduce((sum, end, partition) => sum + Math.max(0, end - (firsts[partition] ?? 0)), 0),
+    offsets: await eventsBetween(access, firsts, ends, draining),
     warnings: isPartial ? [`the earlier events of topic ${topic} are not read again, so the new state lacks them`] : [],
   };
 }

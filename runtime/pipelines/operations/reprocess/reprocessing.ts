@@ -18,25 +18,33 @@ import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { retry } from '../../../kit/retry.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import type { RestOfLetter } from '../../event-path/dead-letters/redrive.ts';
 import { withFences } from '../../lifecycle/fenced-rounds.ts';
 import { joinGroup, makeStages } from '../../lifecycle/make-pipeline.ts';
 import { ROUNDS_PATH, roundsIn, type StoredRounds } from '../../lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
+import { closeReadAgain } from './counted-letters.ts';
 import type { OtherProcesses, StopRequest } from './other-processes.ts';
 import { planReprocess, type ReprocessPlan } from './plan-reprocess.ts';
 import { emptiedEndOf, Reset, withEnds } from './reset.ts';
 
 const LOOK_MS = 200;
 
+interface ReprocessHost {
+  onRestarted(): void;
+  /** Never rejects. */
+  closeLetters(pipeline: string, restOf: RestOfLetter): Promise<void>;
+}
+
 export class Reprocessing {
   readonly #running: RunningPipelines;
   readonly #others: OtherProcesses;
-  readonly #onRestarted: () => void;
+  readonly #host: ReprocessHost;
   /** By stored name, the last round for which this process has stopped the pipeline. */
   readonly #stoppedFor = new Map<string, string>();
 
-  constructor(running: RunningPipelines, others: OtherProcesses, onRestarted: () => void) {
-    this.#onRestarted = onRestarted;
+  constructor(running: RunningPipelines, others: OtherProcesses, host: ReprocessHost) {
+    this.#host = host;
     this.#running = running;
     this.#others = others;
   }
@@ -214,6 +222,8 @@ export class Reprocessing {
         const store = this.#running.named(name).intake?.store ?? null;
         const { pending: { from = [] } = {}, ...done } = after.get(storedName) ?? { round: FIRST_ROUND };
         await new Reset(config, services).run(from, store);
+        // No process runs the pipeline now, so no letter of the new round is among them.
+        await closeReadAgain({ config, from, services, close: (restOf) => this.#host.closeLetters(name, restOf) });
         after.set(storedName, { ...done, ...(await emptiedEndOf(store, services)) });
       }
     } catch (error) {
@@ -245,7 +255,7 @@ export class Reprocessing {
     services.draining.throwIfAborted();
     pipeline.reprocess = null;
     pipeline.start();
-    this.#onRestarted();
+    this.#host.onRestarted();
     void services.notices.measure();
     services.seams.log.info(`${pipeline.name}: a reprocess has deleted its state, and it reads its events again`);
   }

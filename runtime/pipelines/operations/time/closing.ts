@@ -35,7 +35,7 @@ export async function untilClosed(
     if (intake === null || stages.sink?.orders === null) return;
     if (intake.halted !== null) throw intake.halted;
     const held = stages.sink?.sink.heldBecause;
-    if (held != null) throw new RangeError(`pipeline ${name} is held: ${held}`);
+    if (held != null) throw new RangeError(`pipeline ${name} is blocked: ${held}`);
     const own = closeOwn(running, request);
     const all = [own, ...(await others.closeInOthers(request))];
     const problem = all.find((one) => one.problem !== null)?.problem;

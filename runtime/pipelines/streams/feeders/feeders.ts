@@ -174,8 +174,8 @@ export class Feeders {
     return [own, ...others.map(({ source }) => source)].filter((report) => report !== null);
   }
 
-  /** Whether silence in the pipeline's topic may be due to a source that is down. */
-  async isSourceDown(reader: PipelineConfig): Promise<boolean> {
+  /** Whether silence in the pipeline's topic may be due to a source that is down. @param isIdling  see `HeldClocks` */
+  async isSourceDown(reader: PipelineConfig, isIdling: boolean): Promise<boolean> {
     const { name, topic } = reader;
     // Each tick asks, and a test may advance by days.
     if (this.pools === null && !this.host.checked.pipelines.some(({ config }) => mayBringOldEvents(config))) {
@@ -183,14 +183,14 @@ export class Feeders {
       return false;
     }
     // Asking other processes takes writes, each second. An operator may also tick for other reasons.
-    const hasIdleMs = idleTimesOf(reader).length > 0;
+    const hasIdleMs = isIdling || idleTimesOf(reader).length > 0;
     if (hasIdleMs) await this.askPools();
     const sources = upstreamOf(this.all(), [topic]).filter(({ kind }) => kind !== 'reader');
     const reports = await Promise.all(
       sources.map(({ pipeline }) => (hasIdleMs ? this.sourcesOf(pipeline.name) : [this.#ownSource(pipeline.name)])),
     );
     const cause = reports.flat().find((report) => report?.down)?.down ?? null;
-    if (hasIdleMs) this.waits.note(name, 'idle', cause);
+    this.waits.note(name, 'idle', hasIdleMs ? cause : null);
     return cause !== null;
   }
 

@@ -2,7 +2,9 @@
 
 import { type Growth, movesOutOf } from '../../../../core/events/operators/growth-plan.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { tableMemory } from '../tables/table-memory.ts';
 import { placedOperatorsOf } from './obstacles.ts';
@@ -38,12 +40,19 @@ export async function moveState(parts: GrowthParts, growth: Growth, assignment: 
       await commit(parts, all, assignment);
       [changes, chars] = [0, 0];
     }
+    if (growth.to === 1) noteMerged(all[0]?.tables[0] as StateTable);
     await commit(parts, all, assignment);
   } catch (error) {
     for (const state of all) state.rollback();
     throw error;
   }
   return count;
+}
+
+/** Only a definition that merges has its tables joined. Until its list of steps says so, it is held. */
+function noteMerged(table: StateTable): void {
+  const list = table.get(DEFINITION_ENTRY);
+  if (list !== undefined) table.put(DEFINITION_ENTRY, { ...propertiesOf(list), isMerged: true });
 }
 
 function* stepsOf(parts: GrowthParts, all: readonly PartitionState[], growth: Growth) {

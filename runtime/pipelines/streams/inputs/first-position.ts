@@ -47,7 +47,7 @@ export async function findFirstPosition(search: Search): Promise<FirstPosition> 
       const isListed = listing !== undefined && listing.address()?.cluster === input.address.cluster;
       const listed = isListed && takesListed ? await listing.offsetsOf(group, input.address, signal) : [];
       const offsets = listed.length > 0 ? listed : input.moved;
-      return { ...input, isListed, offsets, hasOffsets: offsets.length > 0 };
+      return { ...input, isListed, offsets, hasOffsets: offsets.length > 0, mayLag: offsets.some((one) => one.mayLag) };
     }),
   );
   return {

@@ -107,7 +107,7 @@ export async function deleteCopy(
   remove: () => Promise<void>,
   log: Pick<Seams['log'], 'info' | 'warn'>,
 ): Promise<void> {
-  const why = 'a definition stores no copy of its events any more';
+  const why = 'a stream stores no copy of its events any more';
   try {
     await remove();
     log.info(`${why}, so topic ${topic} is deleted`);

@@ -4,12 +4,15 @@
  *
  * Its dead letter's attribute `resumeafter` names the pipeline and that operator. A redrive continues behind the operator, also
  * if a deploy has added or removed others. Any other pipeline takes the event as an ordinary one.
+ *
+ * Values that an operator has set aside are given up here too (set-aside.ts). Their redrive enters at that operator.
  */
 
-import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import type { DeadLetter, LackingStep } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
-import type { ResultFailure } from '../../../../core/hooks/operator-chain.ts';
+import { type EventPlace, lackingStepsIn } from '../../../../core/events/results/set-aside.ts';
+import type { ChainDiscard, ChainLink, ResultFailure } from '../../../../core/hooks/operator-chain.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
@@ -27,6 +30,14 @@ export interface PlacedResult extends ResultFailure {
   readonly offset: number;
   /** Set if it comes from a worker thread, because its `error` is then only a description. */
   readonly thrown?: StepThrow;
+}
+
+export interface SetAsideValue
+  extends Pick<PlacedResult, 'event' | 'partition' | 'offset'>,
+    Pick<ChainDiscard, 'at' | 'cause' | 'detail'> {
+  readonly steps: readonly LackingStep[];
+  /** Null for a result, which no topic has. */
+  readonly place: EventPlace | null;
 }
 
 interface BadResultsOptions {
@@ -56,16 +67,24 @@ export class ResultRules {
 
   /** Where an event enters the chain, and the event without that attribute. @throws RangeError if its operator is gone */
   entryOf(event: CloudEvent): { readonly event: CloudEvent; readonly at: number } {
+    const lacking = lackingStepsIn(event);
+    if (lacking !== null) {
+      const [step] = lacking.steps;
+      // An operator that has counted it in part has to recognize it.
+      return { event: step?.isPartly ? event : lacking.event, at: this.#positionOf(step?.name, 'was set aside by') };
+    }
     const resume = event[RESUME_AFTER];
     if (typeof resume !== 'string' || !resume.startsWith(this.prefix)) return { event, at: 0 };
-    const operator = resume.slice(this.prefix.length);
-    const at = this.#operators.indexOf(operator);
-    if (at < 0)
-      throw new RangeError(
-        `it is a result of operator ${operator}, which the pipeline no longer has: redrive it to another topic, or discard it`,
-      );
     const { [RESUME_AFTER]: _, ...plain } = event;
-    return { event: plain as CloudEvent, at: at + 1 };
+    return { event: plain as CloudEvent, at: this.#positionOf(resume.slice(this.prefix.length), 'is a result of') + 1 };
+  }
+
+  #positionOf(operator = '', relation: string): number {
+    const at = this.#operators.indexOf(operator);
+    if (at >= 0) return at;
+    throw new RangeError(
+      `it ${relation} operator ${operator}, which the pipeline no longer has: redrive it to another topic, or discard it`,
+    );
   }
 }
 
@@ -84,6 +103,27 @@ export class BadResults extends ResultRules {
     for (const { letter } of letters)
       logFailure(seams.log, { kind: 'skip', text: 'a result is skipped' }, letter.cause);
     return { letters: [], skipped: letters.length };
+  }
+
+  /** Nothing has failed, so `park` and `stop` don't apply. `skip` keeps no dead letters at all. */
+  setAside(values: readonly SetAsideValue[], links: readonly ChainLink[]): readonly CausedLetter[] {
+    const { config, topic, seams } = this.#options;
+    if (config.handling.onPoison === 'skip') return [];
+    return values.map(({ event, steps, at, cause, detail: message, partition, offset, place }) => {
+      const { plugin, name } = links[at] as ChainLink;
+      const by = { plugin, hook: `operator ${name}` };
+      const partitions = topic.propagator.partitionCount() ?? undefined;
+      const facts = {
+        pipeline: config.name,
+        attempts: 1,
+        failure: { message },
+        by,
+        partitions,
+        nowMs: seams.clock.now(),
+      };
+      const letter = letterOf({ topic: topic.name, partition, offset: -1, key: keyOf(event), event }, facts);
+      return { offset, letter: { ...letter, ...place, cause: { ...by, message }, setAside: { cause, steps } } };
+    });
   }
 
   #letterOf({ event, at, error, partition, topic: target }: PlacedResult): DeadLetter {

@@ -20,7 +20,7 @@ import { placeOfKey } from '../../../../core/events/state/kept-values.ts';
 import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
 import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
 import type { LoggedChanges } from '../tables/table-checkpoints.ts';
-import { type BatchOutput, encodeKept } from './batch-output.ts';
+import { type BatchOutput, encodeKept, inputTimesOf } from './batch-output.ts';
 import { effectsOf, type GivenUpEvents, runAlone } from './failed-events.ts';
 import type { BatchSize } from './gathering.ts';
 import type { StageResult } from './handler-stage.ts';
@@ -47,7 +47,8 @@ export class BatchOutcomes {
     output: BatchOutput,
     { failed, discarded } = NO_FATES,
   ): Promise<DoneOutcome | null> {
-    const { passed } = output;
+    // The outcome must not refer to the output, or all its decoded events would stay in memory until the commit.
+    const { passed, emitted } = output;
     const { stage: handler, states, clocks, seams } = this.#parts;
     const changes = states.changesOf(output.states.values());
     // A value that cannot be kept, such as one that is too large, joins `badResults` here. Its event still counts.
@@ -63,17 +64,17 @@ export class BatchOutcomes {
 
     const { letters, replies, skipped } = this.#collectGivenUp(output, failed, handled);
     const staged = this.#stage(output, changes);
-    const published = [...this.#inRound(output.emitted), ...(result.events ?? [])];
+    const published = [...this.#inRound(emitted), ...(result.events ?? [])];
     return {
       status: 'done',
       events,
       result: { ...result, events: published, replies: [...output.replies, ...replies, ...(result.replies ?? [])] },
       batch: {
         ...this.#blameOf(output, failed),
-        describe: (error) => this.#describe(error, output),
+        describe: (error) => this.#describe(error, emitted),
         call: result.events?.length ? call : undefined,
         discarded,
-        inputTimes: output.inputTimes,
+        inputTimes: output.inputTimes ?? inputTimesOf(output),
         changes,
         kept,
         staged,
@@ -87,11 +88,12 @@ export class BatchOutcomes {
     };
   }
 
-  /** The dead letters, refusals and skips of three kinds: failed events, results that have failed alone, and the handler's failures. */
+  /** The dead letters, refusals and skips of failed events, of results that have failed alone, of values that are set aside, and of the handler's failures. */
   #collectGivenUp(output: BatchOutput, failed: GivenUpEvents, handled: StageResult) {
     const ofResults = this.#parts.badResults.giveUp(output.badResults);
     const ofHandler = handled.letters.map((letter) => ({ offset: letter.offset ?? -1, letter }));
-    const { letters, replies, skipped } = effectsOf(failed, [...ofResults.letters, ...ofHandler]);
+    const setAside = this.#parts.badResults.setAside(output.setAside, this.#parts.links);
+    const { letters, replies, skipped } = effectsOf(failed, [...ofResults.letters, ...setAside, ...ofHandler]);
     for (const { partition, offset } of handled.givenUp)
       if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
     return { letters, replies, skipped: skipped + ofResults.skipped + handled.skipped };
@@ -138,7 +140,7 @@ export class BatchOutcomes {
   }
 
   /** Only the commit finds a record too large, and by then it is an event like any other. */
-  #describe(error: EventTooLargeError, { emitted }: BatchOutput): void {
+  #describe(error: EventTooLargeError, emitted: readonly EmittedEvent[]): void {
     const { links, entryKeyFinders } = this.#parts;
     const steps = links[0]?.operator.steps?.outlines;
     const { id, partitionkey } = error.event;

@@ -7,7 +7,8 @@ import type { KeptChanges } from '../../../../core/events/results/kept-changes.t
 import type { Reply } from '../../../../core/events/results/reply.ts';
 import { type ChainDiscard, type ChainLink, OperatorError } from '../../../../core/hooks/operator-chain.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import type { PlacedResult } from './bad-results.ts';
+import { timesIn } from '../../event-path/commit/emissions.ts';
+import type { PlacedResult, SetAsideValue } from './bad-results.ts';
 import type { NotedResults } from './refused-results.ts';
 
 /** Of a key in a message. Its length may be the fault. */
@@ -35,6 +36,8 @@ export interface BatchOutput {
   /** For requests that no operator output carries on. */
   readonly replies: Reply[];
   readonly badResults: PlacedResult[];
+  /** The discards that become dead letters. */
+  readonly setAside: SetAsideValue[];
   readonly results: NotedResults | undefined;
   hasMoreDue: boolean;
   /** See `OperatorBatch`. */
@@ -52,6 +55,7 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
     passed: [],
     replies: [],
     badResults: [],
+    setAside: [],
     hasMoreDue: false,
     discards: [],
     events: [],
@@ -65,6 +69,11 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
 /** Its outputs and changed keys, which `changesMax` bounds. */
 export function sizeOf({ changedKeys, emitted, kept, passed, discards, badResults }: BatchOutput): number {
   return changedKeys + (kept?.records ?? 0) + emitted.length + passed.length + discards.length + badResults.length;
+}
+
+/** See `OperatorBatch.inputTimes`. Call it only where the events are decoded. */
+export function inputTimesOf({ events, emitted }: BatchOutput): Float64Array | undefined {
+  return emitted.length === 0 ? undefined : new Float64Array(timesIn(events.filter(({ offset }) => offset >= 0)));
 }
 
 /** See `KeptBatch.encode`. A value that cannot be kept fails alone. */

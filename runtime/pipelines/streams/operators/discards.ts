@@ -57,7 +57,7 @@ export class Discards {
       const text = late
         ? `${by} discards events (late): ${lineOf(late)}`
         : `${by} discards events (${cause}): ${detail.replace(`${by}: `, '')}`;
-      log.warn(`${text}. Further ones are only counted, in status`);
+      log.warn(`${text}. Further ones are not logged: see status`);
     }
     for (const at of new Set(discards.flatMap(({ at, lateness }) => (lateness ? at : []))))
       for (const line of this.#lateEvents.takeCorrections(at))
@@ -91,7 +91,7 @@ export class Discards {
 
   /** @param isStored  whether its topic keeps the events, so that a reprocess can count them */
   applyTo(status: PipelineStatus, elapsedMs: number, isStored: boolean): PipelineStatus {
-    const signs = this.#signsAt(elapsedMs, isStored);
+    const signs = this.#signsAt(elapsedMs, isStored ? ADVICE.countLate(status.steps) : ADVICE.lateInMemory);
     return {
       ...status,
       discarded: Object.fromEntries(this.#byCause),
@@ -100,14 +100,14 @@ export class Discards {
     };
   }
 
-  #signsAt(elapsedMs: number, isStored: boolean): HealthSigns | null {
+  #signsAt(elapsedMs: number, howToCount: string): HealthSigns | null {
     const problem = this.#rate.problemAt(elapsedMs);
     if (problem === null) return null;
     const { at, cause, count, events, hint } = problem;
     const text = `${this.#discarders[at]} has discarded ${count} of ${events} recent events (${cause})`;
     const late = cause === 'late' ? this.#late?.explain(at, elapsedMs) : null;
     if (late == null) return { discarding: `${text}: ${hint}` };
-    const discardAdvice = `${late.advice}. ${isStored ? ADVICE.countLate : ADVICE.lateInMemory}`;
+    const discardAdvice = `${late.advice}. ${howToCount}`;
     return { discarding: `${text}: ${late.cause}`, discardAdvice };
   }
 }

@@ -139,6 +139,11 @@ export class HeldClocks {
   }
 
   /** Whether a result is due in a partition that has no batch under way, which would emit it. */
+  /** Whether silence would emit a result sooner or later. That may be so without the option `idleMs`. */
+  get isIdling(): boolean {
+    return [...this.outlooks.values()].flat().some((one) => one?.idleMs != null && one.pending.timeMs < Infinity);
+  }
+
   get needsTick(): boolean {
     return [...this.#loaded.values()].some(({ state, held }) => held.passed >= held.read && this.isDue(state));
   }

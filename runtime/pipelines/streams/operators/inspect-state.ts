@@ -83,7 +83,7 @@ class Search {
 
   async #scan(place: Place, operator: Operator, table: StateTable): Promise<void> {
     const { key, searchMax } = this.#request;
-    for (let names = table.names('', PAGE_NAMES); names.length > 0 && !this.#isFull; ) {
+    for (let names = table.names('', PAGE_NAMES); names.length > 0 && !this.#isFull;) {
       if (searchMax !== null && this.#searched >= searchMax) {
         const advice = '"threadkeeper events state" searches all';
         return void this.notes.add(`only the first ${searchMax} entries were searched: ${advice}`);

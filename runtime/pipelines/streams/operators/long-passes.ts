@@ -34,9 +34,10 @@ export class LongPasses {
     // Otherwise a result fails with its event, or the call has to repeat its trial exactly.
     if (badResults.areGivenUp && options.output.results?.isCareful !== true) chain.isTimeUp = this.#isTimeUp;
     waitingResults.before(state, offset < 0 ? 'tick' : 'event');
-    busy?.onRun();
+    // A batch reports its events together, because two more looks at the clock would cost each of them.
+    if (offset < 0) busy?.onRun();
     const outcome = this.#applier.apply(act, options);
-    busy?.onYield();
+    if (offset < 0) busy?.onYield();
     const retryMs = waitingResults.untilRetryMs(state.partition);
     if (retryMs < Infinity) clocks?.tickAfter(state, retryMs);
     chain.isTimeUp = undefined;

@@ -50,7 +50,7 @@ interface OperatorParts {
   readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf' | 'haltIfBug' | 'scheduler' | 'guard'> &
     StoreView;
   readonly context: StepContext;
-  readonly isSourceDown: () => Promise<boolean>;
+  readonly isSourceDown: (isIdling: boolean) => Promise<boolean>;
   /** Default: nothing holds the time. */
   readonly holdOf?: (clocks: HeldClocks, signal: AbortSignal) => Hold;
   /** Whether a reprocess pins the watermarks. Default: never. */
@@ -142,15 +142,19 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,
     ranges: intake.scheduler.ranges,
-    gathering: new Gathering({
-      grows: chain.inner !== undefined && checked.config.inFlightMax === null,
-      hasCalls: links[0]?.operator.calls !== undefined,
-      hasLeftovers: () => intake.guard?.hasLeftovers === true,
-    }),
+    gathering: gatheringOf(parts, links, chain),
     discards,
     isSourceDown: parts.isSourceDown,
     orders: new TimeOrders({ links, site, countsLate: parts.countsLate ?? (() => false) }),
     batchMax: checked.config.handling.batchMax,
+  });
+}
+
+function gatheringOf({ checked, intake }: OperatorParts, links: readonly ChainLink[], chain: OperatorChain): Gathering {
+  return new Gathering({
+    grows: chain.inner !== undefined && checked.config.inFlightMax === null,
+    hasCalls: links[0]?.operator.calls !== undefined,
+    hasLeftovers: () => intake.guard?.hasLeftovers === true,
   });
 }
 

@@ -16,7 +16,7 @@
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { loggedNames } from '../../../../core/events/operators/state-log.ts';
-import type { TableEdit } from '../../../../core/events/operators/table-edit.ts';
+import type { NamePage, TableEdit, TableEntries } from '../../../../core/events/operators/table-edit.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import { eventCount, type PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type {
@@ -63,7 +63,9 @@ export class OperatorRunner implements HandlerRunner {
 
   constructor(parts: RunnerParts) {
     this.#parts = parts;
-    this.#gate = new TickGate(parts.subscription, parts.seams.clock, parts.isSourceDown);
+    this.#gate = new TickGate(parts.subscription, parts.seams.clock, () =>
+      parts.isSourceDown(parts.clocks?.isIdling === true),
+    );
     this.#outcomes = new BatchOutcomes(parts);
     this.#batches = new Batches(parts, this.#outcomes);
     const { clocks } = parts;
@@ -124,6 +126,10 @@ export class OperatorRunner implements HandlerRunner {
   /** Null if no operator acts on time. */
   get orders(): TimeOrders | null {
     return this.tick === undefined ? null : this.#parts.orders;
+  }
+
+  get stepKinds(): readonly string[] {
+    return this.#parts.chain.steps.map(({ kind }) => kind);
   }
 
   get entryKeyFinders(): EntryKeyFinders {
@@ -227,6 +233,11 @@ export class OperatorRunner implements HandlerRunner {
     }
     // Only the handler after the operators can be aborted, and it gets nothing.
     return { outcome: (await this.#outcomes.of([], { ...emptyOutput(), states })) as DoneOutcome, next };
+  }
+
+  /** For a backfill, while nothing else runs. */
+  entries(state: PartitionState, page: NamePage): Promise<TableEntries> {
+    return this.#parts.site.entries(state, page);
   }
 
   /** Idempotent. */

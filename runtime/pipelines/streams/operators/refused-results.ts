@@ -112,7 +112,7 @@ export class NotedResults {
       return act();
     };
     // Without one result, the later operators may make something else of the next.
-    for (let known = -1; faults.size > known; ) {
+    for (let known = -1; faults.size > known;) {
       const passed = new Map<string, readonly OperatorOutput[]>();
       known = faults.size;
       state.tryOut(() => state.exactly(() => run(passed)));

@@ -38,7 +38,7 @@ export interface RunnerParts extends StepParts {
   readonly discards: Discards;
   /** See `roomCheckOf`. */
   readonly newRoomCheck: () => (key: string, text: string | null) => void;
-  readonly isSourceDown: () => Promise<boolean>;
+  readonly isSourceDown: (isIdling: boolean) => Promise<boolean>;
   readonly clocks: HeldClocks | null;
   readonly orders: TimeOrders;
   readonly replayClock: ReplayClock | null;

@@ -9,7 +9,14 @@ import type { KeySelection } from '../../../../core/events/envelope/key-selectio
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
 import type { ThreadStatus } from '../../../../core/events/operators/stream-status.ts';
-import { applyEdit, type TableEdit } from '../../../../core/events/operators/table-edit.ts';
+import {
+  applyEdit,
+  entriesIn,
+  type NamePage,
+  type TableEdit,
+  type TableEntries,
+} from '../../../../core/events/operators/table-edit.ts';
+import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
 import type { RunnerLoad } from '../../base/handler/handler-runner.ts';
 import type { Applied } from './applier.ts';
@@ -54,6 +61,8 @@ export interface StepSite {
   erase(state: PartitionState, keys: KeySelection): Promise<boolean>;
   /** For a definition's table. See `applyEdit`. @throws with a part of it applied */
   edit(state: PartitionState, edit: TableEdit): Promise<string | null>;
+  /** For a definition's table, while nothing else runs. */
+  entries(state: PartitionState, page: NamePage): Promise<TableEntries>;
   /** These two are as in `Operator`. */
   inspect(place: TablePlace, key: string, max: number): Promise<readonly InspectedItem[]>;
   countDue(place: TablePlace, toMs: number, max: number): Promise<number>;
@@ -105,6 +114,8 @@ export class LocalSite implements StepSite {
     const erase = this.#erases.get(keys) ?? new EntryErase({ keys, chain, changesMax, clock: seams.clock });
     this.#erases.set(keys, erase);
     chain.movers.forgetKeys();
+    // A worker thread has its own.
+    RANGE_KEYS.clear();
     this.#parts.waitingResults.releaseKeys(state.partition);
     const undo = state.savepoint();
     try {
@@ -117,6 +128,10 @@ export class LocalSite implements StepSite {
 
   async edit(state: PartitionState, edit: TableEdit): Promise<string | null> {
     return applyEdit(state.tables[0] as StateTable, edit);
+  }
+
+  async entries(state: PartitionState, page: NamePage): Promise<TableEntries> {
+    return entriesIn(state.tables[0] as StateTable, page);
   }
 
   async inspect({ state, at }: TablePlace, key: string, max: number): Promise<readonly InspectedItem[]> {

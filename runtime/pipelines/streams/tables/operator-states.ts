@@ -161,7 +161,7 @@ export class OperatorStates {
     const { signal } = this.#closing;
     const wait = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
     this.#held = { problem, wait };
-    this.#options.seams.log.warn(`the pipeline is held: ${problem}`);
+    this.#options.seams.log.warn(`the pipeline is blocked: ${problem}`);
     this.#pauseUnready();
   }
 

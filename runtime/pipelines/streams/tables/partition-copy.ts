@@ -262,14 +262,11 @@ export class PartitionCopy implements CachedTables {
     const flushed = { position: this.reached, lastId: this.#lastId };
     for (const table of this.state.tables) {
       if (!table.hasUnsaved) continue;
-      const knownLoss = table.loss;
       for (const _ of table.save()) {
         if (store.unsavedBytes > Math.min(unsavedBytesMax(), store.unsavedBytesMax ?? Infinity))
           await this.#write(store);
         else if (isTurnOver(this.#options.seams.clock)) await takeTurn();
       }
-      if (table.loss !== knownLoss)
-        this.#options.seams.log.warn(`a restart loses what an operator has stored: ${table.loss}. Convert it first`);
       this.#isChanged = true;
     }
     this.#isChanged ||= summaryOf(flushed.position) !== summaryOf(this.#flushed.position);

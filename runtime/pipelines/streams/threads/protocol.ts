@@ -7,7 +7,7 @@ import type { Remark } from '../../../../core/events/notices/remarks.ts';
 import type { EntryPage, EntryPlace } from '../../../../core/events/operators/partition-state.ts';
 import type { LoggedChange } from '../../../../core/events/operators/state-log.ts';
 import type { StateSize } from '../../../../core/events/operators/stream-status.ts';
-import type { TableEdit } from '../../../../core/events/operators/table-edit.ts';
+import type { NamePage, TableEdit, TableEntries } from '../../../../core/events/operators/table-edit.ts';
 import type { TimeLimits } from '../../../../core/events/operators/time-limits.ts';
 import type { Outlook } from '../../../../core/events/operators/timed-operator.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
@@ -42,6 +42,7 @@ export interface StepsOrigin {
   readonly stepOptions: Readonly<Record<string, string>>;
   readonly config: Pick<PipelineConfig, 'name' | 'storedName' | 'topic' | 'handling'>;
   readonly round: string | undefined;
+  readonly statelessRuns: number;
   readonly directory: string;
   readonly storeDirectory: string | null;
   readonly changesMax: number;
@@ -63,6 +64,7 @@ export interface LoadFailure {
 export interface AppFacts {
   readonly mixedBy: string | null;
   readonly writtenInputs: readonly string[];
+  readonly inputsKeepMs: number;
   /** Whether the store of keys is in memory, and may have no room. */
   readonly checksRoom: boolean;
   /** How many records of the change log fit into a transaction. */
@@ -101,9 +103,10 @@ export interface TableSummary {
   /** By the position of their step. */
   readonly parts: readonly (StateSize | null)[];
   readonly outlook: Outlook | null;
-  /** Two of its entries. */
+  /** Three of its entries. */
   readonly feeders: unknown;
   readonly stepList: unknown;
+  readonly readRecord: unknown;
 }
 
 export interface CopyHealth extends Pick<LoadedCopy, 'problem' | 'hasUnsaved'> {
@@ -172,6 +175,7 @@ export interface WorkCalls {
   /** @param keys  null: those of the last call */
   erase(work: Work, keys: SelectedKeys | null): Promise<WorkDone<boolean>>;
   edit(work: Work, edit: TableEdit): Promise<WorkDone<{ readonly next: string | null }>>;
+  entries(table: number, page: NamePage): Promise<TableEntries>;
   inspect(table: number, key: string, max: number): Promise<readonly InspectedItem[]>;
   countDue(table: number, toMs: number, max: number): Promise<number>;
   /** Frees what `prepare` has made, after the batches that use it. */

@@ -3,6 +3,7 @@
  * limits of time, and the changes of its last batch. What restores, commits and checkpoints do to it, it passes on in the same order.
  */
 
+import { READ_ENTRY } from '../../../../core/events/backfill/read-record.ts';
 import type { ChangedTable } from '../../../../core/events/operators/joined-changes.ts';
 import { type EntryPage, type EntryPlace, PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from '../../../../core/events/operators/state-log.ts';
@@ -29,6 +30,7 @@ export class RemoteTable extends StateTable {
     outlook: null,
     feeders: undefined,
     stepList: undefined,
+    readRecord: undefined,
   };
 
   override get size(): number {
@@ -45,6 +47,7 @@ export class RemoteTable extends StateTable {
   }
 
   override peek(key: string): unknown {
+    if (key === READ_ENTRY) return this.summary.readRecord;
     return key === DEFINITION_ENTRY ? this.summary.stepList : this.get(key);
   }
 }

@@ -49,8 +49,7 @@ export function specialBytesOf(data: unknown): Uint8Array | null {
 }
 
 export type SentInput =
-  | SentEvents
-  | (Omit<StoredRecords, 'bytes'> & { readonly place: RangePlace; readonly bytes: Uint8Array });
+  SentEvents | (Omit<StoredRecords, 'bytes'> & { readonly place: RangePlace; readonly bytes: Uint8Array });
 
 export function sendInput(input: Delivery): SentInput {
   if (!(input instanceof StoredRange)) return sendEvents(eventsIn(input));

@@ -8,20 +8,23 @@ import type { TableChange } from '../../../../core/events/operators/state-table.
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import type { KeptChange, KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import { type ChainLink, OperatorError } from '../../../../core/hooks/operator-chain.ts';
-import { timesIn } from '../../event-path/commit/emissions.ts';
-import type { PlacedResult } from '../operators/bad-results.ts';
-import type { BatchOutput } from '../operators/batch-output.ts';
+import type { PlacedResult, SetAsideValue } from '../operators/bad-results.ts';
+import { type BatchOutput, inputTimesOf } from '../operators/batch-output.ts';
 import { plainThrowOf, throwIn } from '../operators/step-reports.ts';
 import { errorOf, receiveEvents, type SentEvents, sendEvents } from './sent-events.ts';
 
 export interface SentOutput
-  extends Omit<BatchOutput, 'events' | 'states' | 'emitted' | 'kept' | 'passed' | 'badResults' | 'results'> {
+  extends Omit<
+    BatchOutput,
+    'events' | 'states' | 'emitted' | 'kept' | 'passed' | 'badResults' | 'setAside' | 'results'
+  > {
   /** Whether its partition has to be in the commit. */
   readonly hasState: boolean;
   /** Whether a result has led to one of the emitted events. */
   readonly hasResults: boolean;
   readonly emitted: SentEvents;
   readonly badResults: SentEvents;
+  readonly setAside: SentEvents;
   readonly kept: SentKept | null;
 }
 
@@ -37,13 +40,12 @@ type SentResult = Omit<PlacedResult, 'error'> & { readonly failure: Failure };
 
 /** @param encoded  from `encodeKept` */
 export function sendOutput(output: BatchOutput, encoded: KeptChanges | undefined): SentOutput {
-  const { events, states, emitted, kept, passed: _, badResults, results, ...plain } = output;
+  const { events: _events, states, emitted, kept, passed: _, badResults, setAside, results, ...plain } = output;
   return {
     ...plain,
     hasState: states.size > 0,
     hasResults: (results?.outputs.length ?? 0) > 0,
-    inputTimes:
-      emitted.length === 0 ? undefined : new Float64Array(timesIn(events.filter(({ offset }) => offset >= 0))),
+    inputTimes: inputTimesOf(output),
     emitted: sendEvents(emitted),
     badResults: sendEvents(
       badResults.map(
@@ -54,6 +56,7 @@ export function sendOutput(output: BatchOutput, encoded: KeptChanges | undefined
         }),
       ),
     ),
+    setAside: sendEvents(setAside),
     kept: kept && sendKept(kept, encoded ?? new Map()),
   };
 }
@@ -84,6 +87,7 @@ export function addOutput(
   }
   for (const { failure, ...result } of receiveEvents<SentResult>(sent.badResults))
     output.badResults.push({ ...result, error: new OperatorError(link, errorOf(failure)) });
+  for (const value of receiveEvents<SetAsideValue>(sent.setAside)) output.setAside.push(value);
   if (sent.kept !== null) {
     const kept = output.kept instanceof EncodedKept ? output.kept : new EncodedKept('winners');
     kept.addSent(sent.kept, partition);

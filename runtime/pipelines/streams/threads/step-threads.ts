@@ -85,7 +85,7 @@ class DefinitionThreads implements StepThreads {
   }
 
   get #sessions(): Sessions {
-    invariant(this.#opened !== null, 'E660: a definition has its site before its first partition');
+    invariant(this.#opened !== null, 'E660: a stream has its site before its first partition');
     return this.#opened;
   }
 
@@ -144,6 +144,7 @@ class DefinitionThreads implements StepThreads {
       stepOptions: this.#step.recipe.stepOptions ?? {},
       config: { name, storedName, topic, handling },
       round,
+      statelessRuns: context.statelessRuns ?? 0,
       directory: context.directory,
       storeDirectory: intake.store.place.directory,
       changesMax,
@@ -158,6 +159,7 @@ class DefinitionThreads implements StepThreads {
     return {
       mixedBy: context.mixedBy?.() ?? null,
       writtenInputs: inputsOf(checked.config).filter((input) => context.isWritten?.(input)),
+      inputsKeepMs: context.inputsKeepMs?.() ?? Infinity,
       checksRoom: !mirror.isOnDisk,
       recordsMax: topic.batchMax,
     };

@@ -7,7 +7,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
-import type { TableEdit } from '../../../../core/events/operators/table-edit.ts';
+import type { NamePage, TableEdit, TableEntries } from '../../../../core/events/operators/table-edit.ts';
 import { suspectOf } from '../../../../core/events/operators/thread-suspects.ts';
 import { countIn, EventRange, firstIn } from '../../../../core/events/records/event-range.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
@@ -143,6 +143,11 @@ export class ThreadSite implements StepSite {
     const done = await this.#run(state, emptyOutput(), (work) => state.session.link.ask('edit', work, edit));
     if (done === null) throw state.failure ?? new Error(`partition ${state.partition} is being loaded again`);
     return done.next;
+  }
+
+  async entries(state: PartitionState, page: NamePage): Promise<TableEntries> {
+    if (!(state instanceof RemoteState)) return await this.#local.entries(state, page);
+    return await state.session.link.ask('entries', state.id, page);
   }
 
   async inspect(place: TablePlace, key: string, max: number): Promise<readonly InspectedItem[]> {

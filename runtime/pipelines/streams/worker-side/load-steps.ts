@@ -56,7 +56,7 @@ export async function loadSteps(place: Place, mayFallBack: boolean): Promise<Loa
 async function importRecipe({ origin, log }: Place): Promise<StepRecipe<Operator>> {
   const { release, directory, plugin, source, stepLines } = origin;
   checkRelease(release);
-  const apps = refusingApps('on the thread of a definition');
+  const apps = refusingApps('on the thread of a stream');
   const loader = new PluginLoader({ directory, apps, thread: 'handler', log, report: logPluginErrors(log) });
   await loader.loadSource(plugin, source);
   loader.hooks.seal();
@@ -73,11 +73,12 @@ async function createOperator(
   { origin, link, closing }: Place,
   surroundings: Surroundings,
 ): Promise<Operator> {
-  const { config, directory, round } = origin;
+  const { config, directory, round, statelessRuns } = origin;
   let isCreated = false;
   const operator = await recipe.create(undefined, {
     ...surroundings.context(),
     ...(round && { round }),
+    statelessRuns,
     pipeline: config.storedName,
     topic: config.topic,
     directory,

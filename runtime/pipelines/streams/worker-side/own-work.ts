@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { KeySelection, type SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
-import type { TableEdit } from '../../../../core/events/operators/table-edit.ts';
+import type { NamePage, TableEdit, TableEntries } from '../../../../core/events/operators/table-edit.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import type { KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
@@ -88,6 +88,10 @@ export class OwnWork implements WorkCalls {
 
   edit(work: Work, edit: TableEdit): Promise<WorkDone<{ readonly next: string | null }>> {
     return this.#run(work, async (state) => [{ next: await this.#site.edit(state, edit) }, emptyOutput()]);
+  }
+
+  entries(table: number, page: NamePage): Promise<TableEntries> {
+    return this.#site.entries(this.#options.tables.copyOf(table).state, page);
   }
 
   async inspect(table: number, key: string, max: number): Promise<readonly InspectedItem[]> {

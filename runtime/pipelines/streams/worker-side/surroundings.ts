@@ -80,6 +80,7 @@ export class Surroundings {
     return {
       mixedBy: () => this.work.facts.mixedBy,
       isWritten: (topic) => this.work.facts.writtenInputs.includes(topic),
+      inputsKeepMs: () => this.work.facts.inputsKeepMs,
       onMissingRow: (count = 1) => (this.#misses.count += count),
       waitAlone: this.#waitingResults.waitAlone,
       aroundResult: (name, release) => this.#aroundResult(suspectNamed(name), release),

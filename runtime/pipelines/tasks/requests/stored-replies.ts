@@ -229,7 +229,7 @@ export class StoredReplies implements CommitPart {
       // A removed pipeline may come back.
       if (caller === undefined) return;
     }
-    for (let last: TaskAddress | undefined = { caller: name, taskId: '' }; last !== undefined; ) {
+    for (let last: TaskAddress | undefined = { caller: name, taskId: '' }; last !== undefined;) {
       const after: TaskAddress = last;
       const page = await this.#read((records) => notesAfter(records, kind, after, this.#page));
       const awaited = caller === undefined || page.length === 0 ? [] : await awaitedIn(caller.intake.store, page);

@@ -256,9 +256,10 @@ class Generator {
     const producer = prng.chance(0.15) ? null : prng.below(PRODUCERS);
     const isUsual = prng.chance(0.85);
     const isTransactional = producer !== null && producer < TRANSACTIONAL_PRODUCERS;
+    const at = this.#at('produce', 3);
     return {
       do: 'produce',
-      ...this.#at('produce', 3),
+      ...at,
       ...this.#partition(),
       producer,
       as: this.#as(),
@@ -266,7 +267,8 @@ class Generator {
       sequence: isUsual || isTransactional ? 'next' : prng.pick(['again', 'gap', 'first']),
       isTransactional,
       count: prng.between(1, 4),
-      codec: prng.pick(CODECS),
+      // No client sends zstd before version 7. Apache Kafka would refuse it, and we store it.
+      codec: prng.pick(CODECS.filter((codec) => codec !== 'zstd' || at.version >= 7)),
       acks: isUsual || prng.chance(0.8) ? prng.pick([1, -1]) : 2,
       // Which of two faults is named is nobody's business.
       fault: isUsual && !isTransactional && prng.chance(0.2) ? prng.pick(FAULTS) : null,

@@ -45,7 +45,8 @@ interface Written {
 
 const TIME = 1_700_000_000_000;
 const DAY_MS = 86_400_000;
-const STRANGER: Identity = { producerId: 987_654_321, producerEpoch: 0 };
+/** One for each producer, because Apache Kafka remembers the sequence of a transactional batch that it has refused. */
+const strangerFor = (producer: number): Identity => ({ producerId: 987_654_321 + producer, producerEpoch: 0 });
 const NOBODY: Member = { memberId: '', generationId: -1 };
 const SETTLES_WITHIN_MS = 30_000;
 const LARGE_BYTES = 1_100_000;
@@ -170,7 +171,7 @@ export class Player {
       ...expected,
     });
     if (errorCode !== 0) return errorCode;
-    const before = this.#producers.get(producer)?.identity ?? STRANGER;
+    const before = this.#producers.get(producer)?.identity ?? strangerFor(producer);
     this.#producers.set(producer, { identity: { producerId, producerEpoch }, before });
     return [this.#label('producer', producerId), producerEpoch];
   }
@@ -241,7 +242,7 @@ export class Player {
   #batchesIn(records: Buffer): { readonly lines: readonly string[]; readonly last: number } {
     const lines: string[] = [];
     let last = -1;
-    for (let at = 0; at + 12 <= records.length; ) {
+    for (let at = 0; at + 12 <= records.length;) {
       if (at + 12 + records.readInt32BE(at + 8) > records.length) break;
       const header = readBatchHeader(records, at);
       const { baseOffset, lastOffsetDelta, codec, isTransactional, isControl, recordCount, baseSequence } = header;
@@ -484,7 +485,7 @@ export class Player {
 
   #identity(producer: number, as: As): Identity {
     const known = this.#producers.get(producer);
-    if (known === undefined || as === 'stranger') return STRANGER;
+    if (known === undefined || as === 'stranger') return strangerFor(producer);
     return as === 'itself' ? known.identity : known.before;
   }
 

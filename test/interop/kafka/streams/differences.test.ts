@@ -48,7 +48,9 @@ async function ourResults(builds: readonly Build[], input: readonly string[]): P
       const data = value === 'null' ? null : value;
       await topology.publish(topic, { ...event, data, ...(key !== 'null' && { partitionkey: key }) });
     }
-    assert.equal(topology.deadLetters(), []);
+    // Kafka Streams drops a late value, and we set it aside.
+    const failed = topology.deadLetters().filter(({ setAside }) => setAside?.cause !== 'late');
+    assert.equal(failed, []);
     const results = topology.events('out').map(({ event }) => `${event.partitionkey ?? null} ${event.data}`);
     return results.filter(isResult);
   } finally {

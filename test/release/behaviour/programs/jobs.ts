@@ -7,7 +7,7 @@ import { errorOf } from '../trace.ts';
 
 const KEYS = ['a/1', 'a/2', 'a/3', 'b/1', 'b/2'];
 
-export async function playJobs(scene: Scene): Promise<void> {
+export async function playJobs(scene: Scene, { cancelsSelections } = { cancelsSelections: true }): Promise<void> {
   const { dice, trace } = scene;
   const job = jobOf(scene);
   const jobs = () => scene.build.workflow.runsOf(scene.topology, job);
@@ -34,7 +34,7 @@ export async function playJobs(scene: Scene): Promise<void> {
     await scene.move([
       [14, () => call('start', jobs().start(scene.drawFate(`job${move}`), drawOptions(scene, key)))],
       [2, () => call(`cancel ${key}`, jobs().cancel(key, { keepRunning: dice.chance(0.3) }))],
-      [1, () => call(`cancel ${prefix}`, jobs().cancel({ prefix }))],
+      [1, () => call(`cancel ${prefix}`, cancelsSelections ? jobs().cancel({ prefix }) : jobs().cancel(key))],
       [
         1,
         () =>

@@ -46,7 +46,11 @@ function drawStateful({ dice, seed }: Scene) {
   const [outOfOrderMs, lateMs] = [dice.pick([0, 700]), dice.pick([0, 1500])];
   const all = [
     { use: 'window', options: { ...WINDOW, tumbling: { sizeMs: 2000 }, outOfOrderMs, lateMs } },
-    { use: 'window', options: { ...WINDOW, hopping: { sizeMs: 2000, everyMs: 500 }, outOfOrderMs, lateMs } },
+    // An event that only some of its windows take would count as discarded.
+    {
+      use: 'window',
+      options: { ...WINDOW, hopping: { sizeMs: 2000, everyMs: 500 }, outOfOrderMs, lateMs, discarded: null },
+    },
     { use: 'window', options: { ...WINDOW, session: { gapMs: 1200 }, outOfOrderMs } },
     {
       use: 'join',

@@ -22,7 +22,9 @@ t('a time that has no such text becomes the nearest that has', () => {
 t('times are read as `Date.parse` reads them, also one after another of the same day', () => {
   const days = ['0000-01-01', '1969-12-31', '2024-02-29', '2023-02-31', '2024-13-01', '9999-12-31'];
   const times = ['12:34:56.789Z', '00:00:00.000Z', '23:59:59.999Z', '24:00:00.000Z', '10:00:60.000Z', '10:00:00+02:00'];
-  for (const text of days.flatMap((day) => times.map((time) => `${day}T${time}`)))
+  // The last character has the low byte of a digit.
+  const odd = ['2024-02-29T1x:00:00.000Z', '2024-02-29T10:00:00.00\u0130Z'];
+  for (const text of [...days.flatMap((day) => times.map((time) => `${day}T${time}`)), ...odd])
     assert.is(String(parseIsoTime(text)), String(Date.parse(text)), text);
 });
 

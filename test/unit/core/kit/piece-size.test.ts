@@ -22,4 +22,10 @@ t('pieces that take no time have no limit, and one slow piece is soon forgotten'
   assert.equal(limitsAfter([0, 1, 0, 0]), [Infinity, 512, 1024, 2048]);
 });
 
+t('a cautious size begins small, and one quick piece raises it only a little', () => {
+  const size = new PieceSize(32, { first: 128, growth: 1.25 });
+  size.onDone(size.max, { tookMs: 0, allowedMs: 4 });
+  assert.is(size.max, 160);
+});
+
 t.run();

@@ -71,12 +71,16 @@ handlers('events without the part of a group only count in the total', async () 
   assert.equal(Object.keys(tree(await handle(handler, [quake(1)]))), ['/q/total']);
 });
 
-handlers('the name of a group is always a valid znode name in its folder', async () => {
+handlers('the name of a group is always a valid znode name in its folder, and no other group has it', async () => {
   const handler = await makeHandler(aggregate, { root: '/q', groups: { place: { by: 'data.place' } } }, makeBench());
-  const { znodes = [] } = await handle(handler, [quake(1, 'a/b 🎉'), quake(1, '..'), quake(1, ' ')]);
+  const places = ['a/b', 'a_b', 'a%2Fb', '5% 🎉', '..', ' '];
+  const { znodes = [] } = await handle(
+    handler,
+    places.map((place) => quake(1, place)),
+  );
   assert.equal(
     znodes.map(({ path }) => path),
-    ['/q/total', '/q/place/a_b _'],
+    ['/q/total', ...['a%2Fb', 'a_b', 'a%252Fb', '5% %F0%9F%8E%89', '%2E%2E'].map((name) => `/q/place/${name}`)],
   );
 });
 

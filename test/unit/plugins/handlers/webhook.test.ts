@@ -124,7 +124,7 @@ handler('after several failures in a row the breaker opens, and later lets one r
   await assert.rejects(send(hook), /no requests for a while/);
   assert.is(receiver.seen.length, 2);
   receiver.answers = [status(204)];
-  for (let isOpen = true; isOpen; ) {
+  for (let isOpen = true; isOpen;) {
     isOpen = await send(hook).then(
       () => false,
       () => true,

@@ -7,7 +7,7 @@ import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('plugins/job, streams that resume');
 
-/** As the browser in docs/streaming-output.md. */
+/** As the browser in docs/requests.md#stream-output. */
 function textOf(all: readonly (StreamChunk | StreamEnd)[]): string {
   let [chunks, hasEnded]: [StreamChunk[], boolean] = [[], false];
   for (const chunk of all) {

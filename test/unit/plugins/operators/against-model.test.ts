@@ -142,8 +142,8 @@ function fixedModel(rows: readonly Row[], { sizeMs = 0, everyMs = 0, outOfOrderM
     const ends = Array.from({ length: sizeMs / everyMs }, (_, n) => (Math.floor(row.ms / everyMs) + n + 1) * everyMs);
     const open = ends.filter((endMs) => endMs + lateMs > watermarkMs);
     if (row.ms === FUTURE_MS) expected.discard('too-early');
-    else if (open.length === 0) expected.discard('late');
-    else
+    else if (open.length < ends.length) expected.discard('late');
+    if (row.ms !== FUTURE_MS)
       for (const endMs of open) {
         const name = `${endMs} ${row.key ?? ''}`;
         const members = [...(windows.get(name) ?? []), row];

@@ -42,13 +42,13 @@ t('an event gets the row of its time, in whatever order rows, deletions and even
   }
 });
 
-t('replaced and deleted rows expire, and an older event gets no row, with one warning', async () => {
+t('replaced and deleted rows expire, and an older event is set aside', async () => {
   const bench = await operatorBench(lookup, { ...TABLE, historyMs: 10_000 });
   bench.feed(price(0, 1), price(10, 2), price(20, 3), price(0, 1, 'gone'), price(5, null, 'gone'));
   assert.equal([rowAt(bench, 19), rowAt(bench, 5)], [2, 1]);
-  assert.equal([rowAt(bench, 20), rowAt(bench, 5), rowAt(bench, 6), rowAt(bench, 15)], [3, null, null, 2]);
-  assert.is(bench.lines.length, 1);
-  assert.match(bench.lines[0] ?? '', /is older than the history, and gets no row: raise historyMs/);
+  assert.equal([rowAt(bench, 20), rowAt(bench, 15)], [3, 2]);
+  const [old] = bench.feed({ type: 'sale', time: second(5), data: {}, partitionkey: 'tea' });
+  assert.match(old?.discard?.detail ?? '', /is older than the history, .*raise historyMs/);
   rowAt(bench, 100);
   const keys = bench.state.names().map((name) => bench.operator.keyOfEntry?.(name));
   // The options, the clock, and the latest row with its time.

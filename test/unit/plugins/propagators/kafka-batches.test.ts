@@ -17,7 +17,7 @@ for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
 
   t(`${codec}: a batch ends early at the budget, and the next read continues in it`, () => {
     const parts: string[][] = [];
-    for (let from = 0; from < VALUES.length; ) {
+    for (let from = 0; from < VALUES.length;) {
       const [part] = read(packed, { from, bytes: 4000 });
       parts.push(part?.records.map(({ value }) => String(value)) ?? []);
       from = (part?.lastOffsetDelta ?? Infinity) + 1;

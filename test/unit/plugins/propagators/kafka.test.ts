@@ -9,6 +9,7 @@ import kafka from '../../../../plugins/propagators/kafka/index.ts';
 import { saslOptions, tlsOptions } from '../../../../plugins/propagators/kafka/options.ts';
 import { readCommitted } from '../../../../plugins/propagators/kafka/reading.ts';
 import { makeAuthority } from '../../../support/certificates.ts';
+import { KAFKA_CLIENT } from '../../../support/packages.ts';
 import { makeBench, makePropagator } from '../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../support/temporary-directory.ts';
@@ -104,7 +105,7 @@ propagator('without its client, the error says what to install', () => {
     const context = { ...bench.context, brokerGroups: () => Promise.reject(new Error('not reached')) };
     await makePropagator(kafka, { brokers: 'localhost:1' }, { ...bench, context });`;
   const { stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program], { encoding: 'utf8' });
-  assert.match(stderr, /needs the package @platformatic\/kafka: npm install @platformatic\/kafka@1/);
+  assert.match(stderr, `needs the package @platformatic/kafka: npm install ${KAFKA_CLIENT}`);
 });
 
 propagator.run();

@@ -74,6 +74,7 @@ t('with a page, people get the address of each definition that has live tables',
     '  tables     http://127.0.0.1:8088/#/pipelines?name=last',
     '             http://127.0.0.1:8088/#/pipelines?name=site',
   ]);
+  assert.match(summary, `npx threadkeeper query --client-port 12181 'select * from "site/now" limit 10'`);
   assert.not.match(readySummary(ready, { config, hasColors: false }), 'tables');
 });
 

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { EndlessLoop, isTurnOver, takeTurn } from '../../../../runtime/kit/take-turn.ts';
+import { EndlessLoop, isTurnOver, SharedTurns, takeTurn } from '../../../../runtime/kit/take-turn.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { withThreadTime } from '../../../support/thread-time.ts';
 
@@ -52,6 +52,43 @@ t('beside a host that takes 40 ms of each turn, waiting work gets 20 ms', async 
     await nextTurn();
     assert.is(pieces, 4 + 20);
     await loop;
+  });
+});
+
+t('a few turns of 20 ms give waiting work no more time, but a row of them does', async () => {
+  await withThreadTime(async (work) => {
+    const piecesByTurn: number[] = [];
+    let pieces = 0;
+    const loop = (async () => {
+      for (let left = 40; left > 0; left -= 1) {
+        if (isTurnOver()) await takeTurn();
+        work(1);
+        pieces += 1;
+      }
+    })();
+    while (piecesByTurn.length < 5) {
+      piecesByTurn.push(pieces);
+      pieces = 0;
+      work(20);
+      await nextTurn();
+    }
+    await loop;
+    assert.equal(piecesByTurn, [4, 4, 4, 4, 10]);
+  });
+});
+
+t('callers that share turns continue in groups, and in order', async () => {
+  await withThreadTime(async (spend) => {
+    const turns = new SharedTurns(2);
+    let seen = '';
+    const work = async (name: string): Promise<void> => {
+      await turns.take();
+      seen += name;
+      setImmediate(() => (seen += '.'));
+      spend(3);
+    };
+    await Promise.all([...'abcde'].map(work));
+    assert.is(seen, 'ab..cd..e');
   });
 });
 

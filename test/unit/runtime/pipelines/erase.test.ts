@@ -144,7 +144,7 @@ t('it rejects for an output that may have other keys, until you name the topics'
   for (const dryRun of [true, false])
     await assert.rejects(
       topology.erase('42', { dryRun }),
-      /topic invoices may get other keys from pipeline later, and topic unknown .* pass \{ topics: \["copies"\] \}/,
+      /topic invoices may get other keys from pipeline later, and topic unknown .* pass \{ topics: \["copies"\] \}.* everywhere.*\(--topic copies --topic invoices --topic unknown\)/,
     );
   await assert.rejects(topology.erase('42', { pipelines: ['orders'] }), /topic by-order may get other keys/);
   assert.equal(await topicsWith(topology, '42', ['items', 'copies']), ['copies', 'items']);

@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { countFileJobs } from '../../../../runtime/testing/active-resources.ts';
 import { untilIdle } from '../../../../runtime/testing/virtual-clock.ts';
 import { testPlugin } from '../../../support/pipelines.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -8,6 +9,8 @@ import { makeTemporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const t = suite('runtime/testing/idle');
 let topology: TestTopology | null = null;
+// Without a clock, nothing else would.
+countFileJobs();
 
 t.after.each(async () => {
   await topology?.close();

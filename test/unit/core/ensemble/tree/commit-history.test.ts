@@ -97,7 +97,7 @@ t('reading in portions gives the same as reading at once', () => {
   const history = new CommitHistory({ historyCount: 160 });
   for (let zxid = 1; zxid <= 95; zxid++) commit(history, zxid);
   const zxids: number[] = [];
-  for (let at = toZxid(3); ; ) {
+  for (let at = toZxid(3); ;) {
     const next = history.read(at, 7, ({ zxid }) => zxids.push(zxid));
     assert.ok(next !== null);
     if (next === at) break;

@@ -22,7 +22,7 @@ function fresh(): {
 
 function namesOf(znodes: ZnodeStore, parent: Row): string[] {
   const names: string[] = [];
-  for (let row = znodes.records.int(parent, Int.firstChild); row !== NO_ROW; ) {
+  for (let row = znodes.records.int(parent, Int.firstChild); row !== NO_ROW;) {
     names.push(znodes.name(row));
     row = znodes.records.int(row, Int.nextSibling);
   }

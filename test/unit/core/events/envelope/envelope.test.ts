@@ -40,7 +40,8 @@ envelope('a date that does not exist is not a valid time', () => {
 
 envelope('completing adds missing attributes and replaces none', () => {
   const event = completeEvent({ type: 't', id: 'mine' }, { id: 'given', source: '/x', time: '2024-01-01T00:00:00Z' });
-  assert.equal(event, { specversion: '1.0', id: 'mine', source: '/x', time: '2024-01-01T00:00:00Z', type: 't' });
+  const time = '2024-01-01T00:00:00Z';
+  assert.equal(event, { specversion: '1.0', id: 'mine', source: '/x', time, type: 't', filledtime: time });
 });
 
 const ONE_FAULT: readonly (readonly [string, unknown])[] = [

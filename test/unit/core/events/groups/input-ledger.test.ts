@@ -51,7 +51,7 @@ t('through any crashes, the stored position covers exactly the settled events', 
       [0, 1].map((partition) => Array.from({ length: 12 }, (_, at) => origin(topic, partition, 2 * at))),
     );
     const settled = new Set<Origin>();
-    for (let stored = START; settled.size < lanes.flat().length; ) {
+    for (let stored = START; settled.size < lanes.flat().length;) {
       const ledger = new InputLedger(stored);
       const left = lanes.map((lane) => lane.filter((one) => !covers(stored, one)));
       const read = Array.from({ length: 16 }, () => prng.pick(left).shift() ?? []).flat();

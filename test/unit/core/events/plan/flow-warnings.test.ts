@@ -36,10 +36,8 @@ t('a topic with a generator and a handler causes no warning', () => {
   assert.equal(told(pipeline('a', { generator: GENERATOR, handler: HANDLER })), []);
 });
 
-t('a topic that nothing feeds is reported once, unless an operator, a handler or dead letters feed it', () => {
-  assert.equal(told(pipeline('a', { handler: HANDLER }), pipeline('b', { topic: 'a', handler: HANDLER })), [
-    'unfed-topic pipelines[0].topic',
-  ]);
+t('a topic needs no feeder, because programs publish to it, and others may feed it too', () => {
+  assert.equal(told(pipeline('a', { handler: HANDLER }), pipeline('b', { topic: 'a', handler: HANDLER })), []);
   const from = pipeline('from', {
     generator: GENERATOR,
     operators: [
@@ -142,7 +140,7 @@ t('state by a field warns if the generator spreads that field over several parti
   assert.equal([codes('data.city', 4), codes(undefined, 1), codes('type', 2, 'dedupe', ['id', 'type'])], [[], [], []]);
 });
 
-t('the topic for discarded events exists and counts as fed; that of a filter must exist', () => {
+t('the topic for discarded events exists; that of a filter must exist', () => {
   const operators = [
     { use: 'filter', options: { otherwise: 'rest' } },
     { use: 'window', options: { discarded: 'bin', late: 'late' } },

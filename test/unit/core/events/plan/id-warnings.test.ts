@@ -25,7 +25,7 @@ const deduping = defined('reader', (from) => from('out').dedupe().keep());
 const second = (build: (from: From) => unknown) => [defined('second', build), deduping];
 const SECOND = { tumbling: { sizeMs: 1000 } };
 
-const CASES: readonly (readonly [title: string, others: readonly PipelineShape[], warns: boolean])[] = [
+const CASES: readonly (readonly [title: string, others: readonly PipelineShape[], isRefused: boolean])[] = [
   ['a definition drops duplicates there', [copy, deduping], true],
   ['the operator dedupe does', [copy, pipeline('reader', 'out', { use: 'dedupe', options: {} })], true],
   [
@@ -41,12 +41,15 @@ const CASES: readonly (readonly [title: string, others: readonly PipelineShape[]
   ['one writes the results of a window', second((from) => from('in').window(SECOND).aggregate({}).to('out')), false],
 ];
 
-for (const [title, others, warns] of CASES) {
-  t(`two definitions that write to one topic get ${warns ? 'a' : 'no'} warning if ${title}`, () => {
+for (const [title, others, isRefused] of CASES) {
+  t(`two definitions that write to one topic are ${isRefused ? 'refused' : 'accepted'} if ${title}`, () => {
     const found = flowWarnings([first, ...others]).filter(({ code }) => code === 'same-ids');
     assert.equal(
-      found.map(({ message }) => /first and second .* topic out.* pipeline reader drops .* option id/.test(message)),
-      warns ? [true] : [],
+      found.map(
+        ({ message, isSure }) =>
+          isSure && /first and second .* topic out.* pipeline reader drops .* option id/.test(message),
+      ),
+      isRefused ? [true] : [],
     );
   });
 }

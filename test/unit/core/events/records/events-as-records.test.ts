@@ -5,8 +5,10 @@ import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/en
 import { eventOfRecord } from '../../../../../core/events/envelope/passed-record.ts';
 import { ENTRY_HEADER, shortEntry } from '../../../../../core/events/envelope/short-entry.ts';
 import { EventBatchWriter } from '../../../../../core/events/records/event-batch-writer.ts';
-import { eventIn, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
+import { eventIn, eventMsIn, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
+import { RANGE_KEYS } from '../../../../../core/events/records/known-keys.ts';
 import { RecordBatchWriter } from '../../../../../core/events/records/record-batch-writer.ts';
+import type { RecordView } from '../../../../../core/events/records/record-view.ts';
 import { parseJson } from '../../../../../core/kit/json-text.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
@@ -65,16 +67,34 @@ t('an event that differs little from the one before is written byte for byte too
   }
 });
 
+const TIMES = [
+  ...['2020-01-01T00:00:00Z', '2020-13-01T00:00:00Z', '2020-01-01T10:20:30.456Z', '2020-02-30T00:00:00.000Z'],
+  ...['2020-13-01T00:00:00.000Z', '2020-01-32T00:00:00.000Z', '2020-01-01T24:00:00.000Z', '2020-01-01T00:60:00.000Z'],
+  ...['2020-01-01T00:00:0x.000Z', '2020-01-01t00:00:00.000Z', '2020-01-01T00:00:00.000+', '+020-01-01T00:00:00.000Z'],
+];
+
+/** A pattern outlasts its batch, so this first leaves one that matches no other record. */
+function eventWithoutPattern(record: RecordView): CloudEvent {
+  const writer = new EventBatchWriter();
+  for (const id of ['1', '2'])
+    writer.add({ specversion: '1.0', id, source: '/x', time: timeOf(0), type: 'x', data: {} }, 0);
+  for (const other of contentOf(writer.finish(null))) eventIn(other, PLACE);
+  return eventIn(record.detached(), PLACE);
+}
+
 t('a record that differs little from those before it reads as it does alone', () => {
-  const texts = ['', 'a', 'k'.repeat(13), 'k'.repeat(70), 'é', '2020-01-01T00:00:00Z', '2020-13-01T00:00:00Z'];
+  const texts = ['', 'a', 'k'.repeat(13), 'k'.repeat(70), 'é', ...TIMES];
   const values = ['{"a":1}', '{"a": 1}', '{"a":12345678901234567890}', '{"é":1}', '{', '[]', '"a"', ''];
-  const usual = { ...EVENT, time: '2020-01-01T00:00:00Z', partitionkey: 'a', ext: 'x' };
+  const { specversion, id, source, type, data } = EVENT;
+  const usual = { specversion, id, source, time: timeOf(0), type, data, partitionkey: 'a', ext: 'x' };
+  let timed = 0;
   for (const seed of seedsToPlay(200)) {
     const prng = new Prng(seed);
     const typed = prng.chance(0.3) ? { datacontenttype: 'application/json' } : {};
+    const fate = prng.chance(0.1) ? { expiresat: timeOf(0) } : {};
     const writer = new RecordBatchWriter();
     for (let count = 0; count < 40; count++) {
-      const record = { ...writeKafkaRecord({ ...usual, ...typed, id: `${count}` }) };
+      const record = { ...writeKafkaRecord({ ...usual, ...fate, ...typed, id: `${count}` }) };
       const headers = new Map(record.headers);
       const [name, text] = [prng.pick([...headers.keys(), 'ce_more']), Buffer.from(prng.pick(texts))];
       if (prng.chance(0.3)) headers.set(name, text);
@@ -83,11 +103,21 @@ t('a record that differs little from those before it reads as it does alone', ()
       if (prng.chance(0.2)) record.value = Buffer.from(prng.pick(values));
       writer.add({ timeMs: 1000, ...record, headers });
     }
-    for (const record of contentOf(writer.finish())) {
-      const [event, alone] = [eventIn(record, PLACE), eventIn(record.detached(), PLACE)];
+    const read = contentOf(writer.finish()).map((record) => ({
+      record,
+      orderedMs: eventMsIn(record),
+      event: eventIn(record, PLACE, prng.chance(0.5) ? RANGE_KEYS : undefined),
+    }));
+    for (const { record, orderedMs, event } of read) {
+      const alone = eventWithoutPattern(record);
       assert.equal([Reflect.ownKeys(event), event], [Reflect.ownKeys(alone), alone], `seed ${seed}`);
+      const timeMs = Date.parse(alone.time ?? '');
+      assert.ok(record.eventMs === undefined || record.eventMs === timeMs, `seed ${seed}`);
+      assert.ok(Number.isNaN(orderedMs) || (orderedMs === timeMs && alone.expiresat === undefined), `seed ${seed}`);
+      timed += Number(!Number.isNaN(orderedMs));
     }
   }
+  assert.ok(timed > 0);
 });
 
 t("an entry of a definition's change log has one header, and reads back as it was written", () => {

@@ -30,7 +30,7 @@ t("patterns in Java's and Python's syntax mean what they mean there", () => {
 
 t('a pattern that cannot be translated is refused as it was written', () => {
   assert.throws(() => patternOf(String.raw`\-(a`), /\\-\(a/);
-  for (const pattern of ['[a', String.raw`\Qa\E`, '(?-i:a)\\-']) assert.throws(() => patternOf(pattern), SyntaxError);
+  for (const pattern of ['[a', String.raw`\Qa\E`, '(?(1)a|b)\\-']) assert.throws(() => patternOf(pattern), SyntaxError);
 });
 
 t.run();

@@ -34,7 +34,7 @@ function contentOf(store: OrderedStore): readonly (string | null)[][] {
 
 function idsIn({ backlog }: KeyStore, lane: Lane, from = ''): number[] {
   const ids: number[] = [];
-  for (let entry = backlog.lanes.first(lane, from, () => true); entry !== null; ) {
+  for (let entry = backlog.lanes.first(lane, from, () => true); entry !== null;) {
     ids.push(placeAt(entry).id);
     entry = backlog.lanes.first(lane, positionAfter(entry), () => true);
   }

@@ -267,7 +267,7 @@ async function play(seed: number, options: Readonly<Record<string, unknown>>): P
     // What is copied is emptied next, if only after a few more lines.
     const isCopying = transcript.includes('copy') && !isEmptied(transcript);
     const name = prng.pick(isCopying ? ['append', 'truncate', 'truncate'] : Object.keys(steps));
-    // A log that is copied and removed while nobody follows it is read again from its copy: docs/built-in-plugins.md.
+    // A log that is copied and removed while nobody follows it is read again from its copy: docs/appendix/built-in-plugins.md.
     if (name === 'remove' && following === null) continue;
     if (name === 'remove') await following?.untilWaiting();
     const before = log.lines;

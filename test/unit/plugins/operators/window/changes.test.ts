@@ -63,7 +63,7 @@ t(
         const time = second(step - pick([0, 0, 0, 0, 3, 8]));
         const sale = { id: `e${step}`, partitionkey: pick(['a', 'b', 'c']), time, data: { amount: step } };
         const outputs = bench.feed(sale);
-        if (outputs.every(({ discard }) => discard === undefined)) counted.push(sale);
+        if (outputs.every(({ discard, letter }) => discard === undefined || letter === 'partly')) counted.push(sale);
         check(outputs);
       }
       const missing = counted.filter(({ id }) => id !== 'e700' && !emitted.has(id));
@@ -83,7 +83,7 @@ t('a new window with the end of an open one leaves that its start', async () => 
   const after = await operatorBench(window, { tumbling: { sizeMs: 60_000 } }, before.state);
   const results = after.feed(at(250), at(300)).map(({ event }) => [event.data, event.partial]);
   assert.equal(results, [
-    [{ key: 'k', start: second(0), end: second(300), count: 2 }, true],
+    [{ key: 'k', start: second(0), end: second(300), count: 2, partial: true }, true],
     [{ key: 'k', start: second(240), end: second(300), count: 1 }, undefined],
   ]);
 });

@@ -20,7 +20,7 @@ const propagatorsOf = async (inline: Configuration) => Object.fromEntries(topics
 async function findingsOf(inline: unknown): Promise<readonly string[]> {
   const { loaded, problems } = await inspectConfig({ inline, env: {}, cwd: process.cwd() });
   const found = await lintPipelines({ ...loaded, problems, origin: 'rc', seams: SYSTEM_SEAMS });
-  return found.flatMap(({ code, key, message }) => (code === 'unfed-topic' ? [] : `${key}: ${message}`));
+  return found.map(({ key, message }) => `${key}: ${message}`);
 }
 
 short('a string, a plugin or a function means the same as an object with use', async () => {

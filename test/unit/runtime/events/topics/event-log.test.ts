@@ -58,7 +58,7 @@ async function untilIn(log: EventLog, name: string, ids: readonly string[]): Pro
 async function idsIn(log: EventLog, name: string): Promise<readonly string[]> {
   const partition = (await log.openTopic(name)).partition(0);
   const ids: string[] = [];
-  for (let from = partition.start; from < partition.highWater; ) {
+  for (let from = partition.start; from < partition.highWater;) {
     const reply = await partition.read(from, 1 << 20);
     assert.ok(reply !== null && reply.next > from && reply.problem === null);
     const place = { topic: name, partition: 0, from };

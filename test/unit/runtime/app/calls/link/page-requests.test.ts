@@ -36,7 +36,7 @@ async function forwardIfOwnerLeaves(when: 'before the connection' | 'before the 
   link.direct = { isOpen: true, call: greet, async read() {} };
   const { signal } = new AbortController();
   const outcome = await link
-    .forward({ method: 'POST', path: '/api/pipelines.pause', accept: '', body: Buffer.from('{}'), signal })
+    .forward({ method: 'POST', path: '/api/pipelines.pause', passed: {}, body: Buffer.from('{}'), signal })
     .then(text, (error) => error.code);
   link.close();
   await new Promise((resolve) => server.close(resolve));

@@ -29,11 +29,23 @@ for (const [what, count, data, first] of [
     assert.equal(sent, events);
   });
 
-t('a flush sends all that waits for a turn', async () => {
-  const { queue, events, sent, done } = burst(300, null);
-  queue.flush('pages');
-  assert.equal(sent, events);
+t('a request follows the publishes that wait, without sending them all at once', async () => {
+  const { queue, sent, done } = burst(300, null);
+  const sentBefore = queue.request('pages', { type: 'count' }, {}, async () => sent.length);
+  assert.is(sent.length, 128);
+  assert.is(await sentBefore, 300);
   await done;
+});
+
+t('a request that is aborted behind publishes is never sent', async () => {
+  const { queue, done } = burst(300, null);
+  const leaving = new AbortController();
+  let isSent = false;
+  const request = queue.request('pages', { type: 'count' }, { signal: leaving.signal }, async () => (isSent = true));
+  leaving.abort('gone');
+  assert.is(await request.catch((reason) => reason), 'gone');
+  await done;
+  assert.is(isSent, false);
 });
 
 t.run();

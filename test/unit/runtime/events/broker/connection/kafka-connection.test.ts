@@ -59,7 +59,7 @@ class RecordingCarrier implements ClientCarrier {
   get frames(): readonly Buffer[] {
     const bytes = Buffer.concat(this.writes);
     const frames: Buffer[] = [];
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + 4 + bytes.readInt32BE(at);
       frames.push(bytes.subarray(at + 4, end));
       at = end;
@@ -176,7 +176,7 @@ t('whatever is sent ahead, in whatever pieces, gets its answers in order', async
       return isProduce ? frame(apis.produce, 9, produceOf(acks), id) : frame(apis.listGroups, 1, {}, id);
     });
     const bytes = Buffer.concat(requests);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const size = 1 + below(200);
       scene.connection.onChunk(bytes.subarray(at, at + size));
       at += size;

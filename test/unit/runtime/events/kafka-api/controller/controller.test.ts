@@ -125,7 +125,7 @@ t('DescribeTopicPartitions goes on where the last answer ended', async () => {
   await topics.createTopic('b', { ...TOPIC_DEFAULTS, partitions: 3 });
   await topics.createTopic('a', { ...TOPIC_DEFAULTS, partitions: 2 });
   const seen: string[] = [];
-  for (let cursor: Cursor | null = { topicName: '', partitionIndex: 0 }; cursor !== null; ) {
+  for (let cursor: Cursor | null = { topicName: '', partitionIndex: 0 }; cursor !== null;) {
     const page = await pageFrom(cursor);
     for (const { name, errorCode, partitions } of page.topics) {
       seen.push(`${name}${errorCode}`, ...partitions.map(({ partitionIndex }) => String(partitionIndex)));

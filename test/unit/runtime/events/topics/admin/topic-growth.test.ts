@@ -42,7 +42,7 @@ async function read({ log }: EventLogWorld, group: string, count: number, from: 
   const member = await log.join('t', group, { from });
   const byKey = new Map<string, number[]>();
   const partitions = new Set<number>();
-  for (let seen = 0; seen < count; ) {
+  for (let seen = 0; seen < count;) {
     const pulled = (await member.pull(100)) ?? [];
     for (const { key, event, partition } of pulled) {
       byKey.set(key ?? '', [...(byKey.get(key ?? '') ?? []), Number(event.data)]);

@@ -32,7 +32,7 @@ function event(id: string): CloudEvent {
 
 async function readAll(reader: TopicReader, bytesMax: number): Promise<readonly { ids: string[]; next: number }[]> {
   const pieces: { ids: string[]; next: number }[] = [];
-  for (let from = 0, end = await reader.offsetAt(0, 'end'); from < end; ) {
+  for (let from = 0, end = await reader.offsetAt(0, 'end'); from < end;) {
     const { events, next, problems } = await reader.read(0, from, bytesMax);
     assert.equal(problems, []);
     pieces.push({ ids: events.map(({ event: { id } }) => id), next });
@@ -99,7 +99,7 @@ t('a batch that does not read is left out with its place, and the rest is read',
   const reader = await world.log.reader('t');
   const ids: string[] = [];
   const problems: string[] = [];
-  for (let from = 0; from < 3; ) {
+  for (let from = 0; from < 3;) {
     const piece = await reader.read(0, from, 1);
     ids.push(...piece.events.map(({ event: { id } }) => id));
     problems.push(...piece.problems);

@@ -187,7 +187,6 @@ t('warnings name their place, and secrets are reported without being shown', asy
   assert.equal(
     findings.map((text) => text.split(':')[0]),
     [
-      'warning unfed-topic pipelines[0].topic',
       'warning left-out pipelines[0].handler.options.url',
       'warning left-out pipelines[0].handler.options.headers.Authorization',
     ],

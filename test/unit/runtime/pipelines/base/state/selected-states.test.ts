@@ -68,7 +68,8 @@ function plainComparison({ prefix, where }: StatesSelection): Comparison<StatesI
   };
   return (before, key) => {
     const earlier = jsonIn(before, key);
-    return (after) => (jsonIn(after, key) === earlier ? [] : [itemOf(key, jsonIn(after, key))]);
+    return (after) =>
+      jsonIn(after, key) === earlier ? [] : [itemOf(key, { json: jsonIn(after, key), isPartial: false })];
   };
 }
 
@@ -109,7 +110,7 @@ t('a view that throws fails only the selections that have the key', async () => 
   follow({ prefix: '', where: { color: 'blue' } }, blue);
   await change([['a', { state: BROKEN, labels: { color: 'red' } }]]);
   await change([['b', { state: 1, labels: { color: 'blue' } }]]);
-  assert.equal([red, blue], [['Error: the view is broken'], [itemOf('b', '1')]]);
+  assert.equal([red, blue], [['Error: the view is broken'], [itemOf('b', { json: '1', isPartial: false })]]);
 });
 
 t.run();

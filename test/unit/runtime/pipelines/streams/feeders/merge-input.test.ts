@@ -18,7 +18,12 @@ t('it skips no event if its limit rises while it reads ahead', async () => {
     }
   }
   const bounds = { extent: async () => ({ topicId: 'id', ends: [END] }), startOf: async () => 0, watch() {} };
-  const topic = { name: 'numbers', schema: null, listeners: new Set(), propagator: { bounds, scanPartition } };
+  const topic = {
+    name: 'numbers',
+    schema: null,
+    listeners: new Set(),
+    propagator: { scanUnread: () => null, bounds, scanPartition },
+  };
   const input = new MergeInput(
     { topic: 'numbers', convert: (event) => event },
     {

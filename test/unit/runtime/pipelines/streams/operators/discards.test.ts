@@ -52,8 +52,8 @@ t('discarded events are counted by cause and not as handled, and each cause is l
   await publish(['late', 'kept', 'late', 'late']);
   assert.equal(status()?.discarded, { late: 3, kept: 1 });
   assert.equal(lines, [
-    'p: operator picky discards events (late): event e0. Further ones are only counted, in status',
-    'p: operator picky discards events (kept): event e1. Further ones are only counted, in status',
+    'p: operator picky discards events (late): event e0. Further ones are not logged: see status',
+    'p: operator picky discards events (kept): event e1. Further ones are not logged: see status',
   ]);
   const stored = (topic: string) => world.topics.get(topic)?.disk[0]?.map((event) => [event.id, event.discardcause]);
   assert.equal([stored('out'), stored('bin')], [[['e4', undefined]], [['e1', 'kept']]]);

@@ -1,0 +1,63 @@
+/**
+ * Marks the values that may lack events (E37).
+ *
+ * An item is partial if its cause has the attribute `partial`, so the mark follows it through steps without state, to `to` and `keep`.
+ * A step with state remembers up to which time its input may have been incomplete, and marks each output that reaches back so far.
+ * That note belongs to the step's state, so it ends when a backfill or a reprocess replaces the state.
+ */
+
+import type { StateStore } from 'threadkeeper/plugin';
+import { spanOfId } from '../operators/window/results.ts';
+import type { Item } from './item.ts';
+import type { EarlierStep, StepState } from './step.ts';
+
+export const LACK_ENTRY = '!lacks';
+
+/** Their results are objects that we have made, so these have the mark as a field too. */
+const WITH_FIELD = ['window', 'sliding', 'groupBy'];
+
+type MarkingStep = Pick<EarlierStep, 'kind' | 'plan'>;
+
+export function isPartial({ cause }: Item): boolean {
+  return cause.partial === true;
+}
+
+export function asPartial(item: Item): Item {
+  return isPartial(item) ? item : { ...item, cause: { ...item.cause, partial: true } };
+}
+
+/** For a result of a window or of `groupBy`. */
+export function asPartialResult(item: Item): Item {
+  return { ...asPartial(item), value: { ...(item.value as object), partial: true } };
+}
+
+/** Notes in a step's state that values up to and including this event time may be missing or partial. */
+export function noteLack(state: StateStore, untilMs: number): void {
+  if (untilMs > (lackIn(state) ?? -Infinity)) state.put(LACK_ENTRY, untilMs);
+}
+
+/** Undefined if the step lacks nothing. */
+export function lackIn(state: StateStore & Pick<StepState, 'addedAtMs' | 'outdatedMs'>): number | undefined {
+  const notedMs = state.get(LACK_ENTRY) as number | undefined;
+  const { addedAtMs, outdatedMs } = state;
+  if (addedAtMs === undefined && outdatedMs === undefined) return notedMs;
+  return Math.max(notedMs ?? -Infinity, addedAtMs ?? -Infinity, outdatedMs ?? -Infinity);
+}
+
+/** Whether the step mixes a value of this input into outputs that don't have its cause. */
+export function mixesValues({ kind }: MarkingStep, side: number): boolean {
+  return kind !== 'keep' && kind !== 'dedupe' && (kind !== 'lookup' || side === 1);
+}
+
+/** An output of the step, with the mark if it may depend on values up to that time. */
+export function markedIfLacking(step: MarkingStep, item: Item, untilMs: number): Item {
+  if (earliestInputMs(step, item) > untilMs) return item;
+  return WITH_FIELD.includes(step.kind) && item.value !== null ? asPartialResult(item) : asPartial(item);
+}
+
+function earliestInputMs({ kind, plan: { past } }: MarkingStep, { id, timeMs }: Item): number {
+  // A row stays valid however old it is.
+  if (past === undefined || kind === 'lookup') return -Infinity;
+  if (kind !== 'window') return timeMs - past.reachMs;
+  return (spanOfId(id)?.startMs ?? -Infinity) - (past.gapMs ?? 0);
+}

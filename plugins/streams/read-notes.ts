@@ -1,0 +1,114 @@
+/** Keeps a table's record of what it has read (core/events/backfill/read-record.ts). Most events only look at it. */
+
+import type { CloudEvent, OperatorScope } from 'threadkeeper/plugin';
+import {
+  NOWHERE,
+  READ_ENTRY,
+  type ReadRecord,
+  type ReadSource,
+  type ReadSpan,
+  readRecordIn,
+  SOMEWHERE,
+  sourceIn,
+  spanAt,
+  withEdit,
+  withEvent,
+} from '../../core/events/backfill/read-record.ts';
+import { eventTimeMs, newestMsIn } from '../../core/events/operators/event-clock.ts';
+import type { StateTable } from '../../core/events/operators/state-table.ts';
+import type { Graph } from './graph.ts';
+
+interface KnownSpan {
+  readonly record: ReadRecord;
+  readonly topic: string;
+  /** As its subscription names it. */
+  readonly topicId: string | undefined;
+  /** Its offset is one from which on the source has all steps. */
+  readonly span: ReadSpan;
+}
+
+export class ReadNotes {
+  /** By topic: the steps with state and the tables that its events reach. */
+  readonly #reached: ReadonlyMap<string, readonly string[]>;
+  /** For a source's list of steps: the offset from which on it has all of those. */
+  readonly #completeFrom = new WeakMap<ReadSource['steps'], number>();
+
+  /** By partition: the span that has covered its last event. It usually covers the next one too. */
+  readonly #lastSpans: (KnownSpan | undefined)[] = [];
+
+  constructor(graph: Graph) {
+    this.#reached = new Map(graph.inputs.map((topic) => [topic, reachedFrom(graph, topic)]));
+  }
+
+  /** Call it before an event moves the clock, which would otherwise look like that of a state without a record. */
+  begin({ state }: OperatorScope): void {
+    if (state.get(READ_ENTRY) === undefined)
+      state.put(READ_ENTRY, readRecordIn(undefined, newestMsIn(state as StateTable)));
+  }
+
+  /** For a value that all steps get. */
+  note(event: CloudEvent, topic: string, timeMs: number, scope: OperatorScope): void {
+    const record = scope.state.get(READ_ENTRY) as ReadRecord;
+    if (this.#isInLastSpan(record, topic, timeMs, scope)) return;
+    const place = placeOf(event, topic, scope);
+    const source = sourceIn(record, place);
+    const isEdited = place.partition === NOWHERE;
+    const span = source && spanAt(source, timeMs);
+    if (source !== undefined && span !== undefined && !isEdited) {
+      const offset = Math.max(span[2], this.#completeOffsetOf(source));
+      const { topicId } = scope.place ?? {};
+      if (place.partition >= 0)
+        this.#lastSpans[place.partition] = { record, topic, topicId, span: [span[0], span[1], offset] };
+      if (place.offset >= offset) return;
+    }
+    const next = withEvent(record, { ...place, timeMs, steps: this.#reached.get(topic) ?? [] });
+    scope.state.put(READ_ENTRY, isEdited ? withEdit(next, String(event.redriveof)) : next);
+  }
+
+  /**
+   * For a dead letter that only some steps get. Its stored event is noted already, and has counted in the others.
+   * @param timeMs  null for the event's
+   */
+  noteIfEdited(event: CloudEvent, timeMs: number | null, { state, nowMs }: OperatorScope): void {
+    if (event.redriveedit === undefined) return;
+    const edit = { topicId: '', partition: NOWHERE, offset: 0, timeMs: timeMs ?? eventTimeMs(event, nowMs) };
+    for (const [topic, steps] of this.#reached)
+      state.put(READ_ENTRY, withEvent(state.get(READ_ENTRY) as ReadRecord, { ...edit, topic, steps }));
+  }
+
+  #isInLastSpan(
+    record: ReadRecord,
+    topic: string,
+    timeMs: number,
+    { place, topic: delivered }: OperatorScope,
+  ): boolean {
+    const last = place && this.#lastSpans[place.partition];
+    if (place === undefined || last?.record !== record || last.topic !== topic || delivered !== topic) return false;
+    const { span } = last;
+    return last.topicId === place.topicId && timeMs >= span[0] && timeMs <= span[1] && place.offset >= span[2];
+  }
+
+  #completeOffsetOf({ topic, steps }: ReadSource): number {
+    let from = this.#completeFrom.get(steps);
+    if (from === undefined) {
+      const offsets = new Map(steps);
+      from = Math.max(0, ...(this.#reached.get(topic) ?? []).map((name) => offsets.get(name) ?? Infinity));
+      this.#completeFrom.set(steps, from);
+    }
+    return from;
+  }
+}
+
+function placeOf(event: CloudEvent, topic: string, { place, topic: delivered }: OperatorScope) {
+  const { topicId = '', partition = 0, offset = -1 } = place ?? {};
+  if (offset < 0 && event.redriveedit !== undefined) return { topic, topicId: '', partition: NOWHERE, offset: 0 };
+  if (offset < 0 || delivered !== topic) return { topic, topicId: '', partition: SOMEWHERE, offset: 0 };
+  // On Kafka, a subscription puts the cluster before the topic's id.
+  return { topic, topicId: topicId.slice(topicId.lastIndexOf('/') + 1), partition, offset };
+}
+
+function reachedFrom({ nodes, sources }: Graph, topic: string): readonly string[] {
+  const reached = new Set(sources.flatMap(({ at, plan }) => (plan.topic === topic ? at : [])));
+  for (const position of reached) for (const { at } of nodes[position]?.consumers ?? []) reached.add(at);
+  return nodes.flatMap(({ at, name, plan }) => (reached.has(at) && (plan.hasState || plan.table) ? name : []));
+}

@@ -1,0 +1,132 @@
+/**
+ * Lets a definition continue through a deploy that changes whether it merges its inputs (E795).
+ *
+ *     it begins to merge       its tables become one, as in a growth to one partition. If they cannot, the deploy is refused
+ *     it no longer needs to    its configuration gets the merge back, until a reprocess separates the partitions
+ */
+
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { CatalogChange, CatalogEntry, NameProblem, TopicPlace } from '../../../../core/events/plan/catalog.ts';
+import { hasName } from '../../../../core/events/plan/catalog.ts';
+import { definedSteps, mergedTopicOf } from '../../../../core/events/plan/outline.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import { jsonIn } from '../../../events/shared/znodes.ts';
+import type { Config, PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
+import { type Placement, placementPath } from '../../../pipelines/streams/growth/placement.ts';
+import { keepingAll } from '../../config/pipelines.ts';
+import { livePipelines } from './absent-pipelines.ts';
+
+const JOIN = 'merge';
+
+/** A definition that begins to merge, and has state. */
+export interface Join {
+  readonly change: CatalogChange;
+  readonly propagator: string;
+  /** How many tables it has had. */
+  readonly from: number;
+}
+
+/** Gives each definition that has merged so far its merge again. */
+export async function withFormerMerges(config: Config, entries: readonly CatalogEntry[], znodes: EventZnodes) {
+  let result = config;
+  for (const pipeline of config.pipelines) {
+    const entry = entries.find((one) => hasName(one, pipeline.name) || hasName(one, pipeline.formerly ?? ''));
+    // The merge takes the place of a generator.
+    const isSeparate = definedSteps(pipeline) !== null && pipeline.generator === null;
+    if (isSeparate && entry !== undefined && (await hasMerged(entry, znodes)))
+      result = merging(result, pipeline, entry);
+  }
+  return result;
+}
+
+/** False also for a merge that has never begun, such as one that was held. */
+export async function hasMerged({ storedName, topic }: CatalogEntry, znodes: EventZnodes): Promise<boolean> {
+  if (topic !== mergedTopicOf(storedName)) return false;
+  const { growth, moved } = await placementOf(storedName, znodes);
+  const { count } = propertiesOf(jsonIn((await znodes.read(checkpointPath(storedName)))?.data ?? null));
+  return growth?.id === JOIN || moved?.id === JOIN || (typeof count === 'number' && count > 0);
+}
+
+function merging(config: Config, pipeline: PipelineConfig, { place, earlier }: CatalogEntry): Config {
+  const topic = mergedTopicOf(pipeline.name);
+  const known = [config.topics[topic]?.propagator, config.propagator ?? { use: 'log' }, pipeline.propagator];
+  const base = known.find((one) => one?.use === (place ?? earlier.at(-1))?.propagator);
+  const [steps] = pipeline.operators;
+  // The comparison then says what the change would leave behind.
+  if (base === undefined || steps === undefined) return config;
+  const options = { ...propertiesOf(propertiesOf(base).options), partitions: 1 };
+  const propagator = keepingAll({ ...base, options });
+  const merged = { ...pipeline, topic, propagator, generator: { ...steps, options: undefined } };
+  return {
+    ...config,
+    topics: { ...config.topics, [topic]: { key: `topics.${topic}.propagator`, propagator } },
+    pipelines: config.pipelines.map((one) => (one === pipeline ? merged : one)),
+  };
+}
+
+export function joinsIn(changes: readonly CatalogChange[]): readonly Join[] {
+  return changes.flatMap((change) => {
+    const { before, after, wanted } = change;
+    if (wanted?.isMerged !== true || before === null || before.topic === after.topic) return [];
+    const { propagator } = wanted;
+    const left = after.earlier.findLast((place) => place.propagator === propagator)?.left;
+    return left?.operatorKeys ? { change, propagator, from: left.partitions ?? 1 } : [];
+  });
+}
+
+export interface JoinHost {
+  readonly znodes: EventZnodes;
+  /** Reads a whole topic. One that does not exist is empty. */
+  readonly scan: (place: TopicPlace, see: (events: readonly CloudEvent[]) => void) => Promise<unknown>;
+  /** The pipelines that this process runs now. */
+  readonly own: readonly string[];
+}
+
+/** It reads the whole state topic. @returns why the tables cannot become one */
+export async function joinRefusals(join: Join, host: JoinHost): Promise<readonly NameProblem[]> {
+  const { after, wanted } = join.change;
+  const obstacle = await obstacleTo(join, host);
+  if (obstacle === null) return [];
+  const found = `that pipeline ${after.name} would begin to read all partitions in one process, but ${obstacle}`;
+  return [{ key: wanted?.key ?? 'pipelines', expected: 'a change that keeps the pipeline running (strict)', found }];
+}
+
+async function obstacleTo({ change: { after }, propagator, from }: Join, host: JoinHost): Promise<string | null> {
+  const { znodes, own } = host;
+  const runners = (names: readonly string[]) => names.filter((name) => hasName(after, name)).length;
+  if (runners(await livePipelines(znodes)) > runners(own))
+    return 'other workers still run them separately. Stop those for this one deploy';
+  const { growth, leftBehindBy = [] } = await placementOf(after.storedName, znodes);
+  if (growth !== undefined && growth.id !== JOIN) return 'its topic is growing. Deploy this once that is done';
+  const { JoinObstacles } = await import('./join-obstacles.ts');
+  const obstacles = new JoinObstacles(from, leftBehindBy);
+  await host.scan({ propagator, topic: stateTopicOf(after.storedName) }, (events) => obstacles.take(events));
+  const waysOut = `Put the new steps into a second stream. Or deploy once with "strict": false, and run "threadkeeper events reprocess ${after.name}"`;
+  return obstacles.first && `${obstacles.first}. ${waysOut}`;
+}
+
+/** For the transaction that records a change in the catalog. The pipeline moves its state before it handles an event. */
+export async function opsOfJoin({ change, from }: Join, znodes: EventZnodes) {
+  return await placing(change.after.storedName, { growth: { id: JOIN, from, to: 1, stops: 1, by: null } }, znodes);
+}
+
+/** The same for the definitions that end their merge: in a reprocess, or because a reload has failed. */
+export async function opsOfSeparations(changes: readonly CatalogChange[], znodes: EventZnodes) {
+  const ending = changes.filter(({ before, after, wanted }) => {
+    return wanted?.isDefined && !wanted.isMerged && before?.topic === mergedTopicOf(after.storedName);
+  });
+  return (await Promise.all(ending.map(({ after }) => placing(after.storedName, {}, znodes)))).flat();
+}
+
+async function placing(storedName: string, placement: Placement, znodes: EventZnodes) {
+  const path = placementPath(storedName);
+  const { version } = await znodes.ensure(path);
+  return [{ type: 'set', path, data: Buffer.from(JSON.stringify(placement)), version }] as const;
+}
+
+async function placementOf(storedName: string, znodes: EventZnodes): Promise<Placement> {
+  return propertiesOf(jsonIn((await znodes.read(placementPath(storedName)))?.data ?? null));
+}

@@ -1,0 +1,24 @@
+/**
+ * Before 0.2, an erase left no note. So each definition counts as if one had covered it at its upgrade, and no backfill starts by itself
+ * that could bring back such a key (E796). An import left none either, so the note also protects the values of its tables.
+ */
+
+import { erasedMsIn, unnotedErasesPath } from '../../../../core/events/erase/last-erase.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
+import { jsonBytes } from '../../../../core/events/topics/json-znode.ts';
+import { jsonIn } from '../../../events/shared/znodes.ts';
+import type { UpgradeStep } from './step.ts';
+
+export const unnotedErases: UpgradeStep = {
+  async convert({ pipelines, znodes, nowMs }) {
+    for (const { config } of pipelines.filter((one) => definedSteps(one.config) !== null)) {
+      const path = unnotedErasesPath(config.storedName);
+      await znodes.ensure(path);
+      const found = await znodes.read(path);
+      // An earlier start has come this far.
+      if (found === null || erasedMsIn(jsonIn(found.data)) !== null) continue;
+      const data = jsonBytes({ atMs: Math.ceil(nowMs) });
+      await znodes.commit([{ type: 'set', path, data, version: found.version }]);
+    }
+  },
+};

@@ -1,0 +1,65 @@
+/**
+ * `threadkeeper query`: SQL over topics and tables. It copies what a statement names from the running app, and SQLite does the rest in
+ * this process. So a bad statement cannot hurt the app.
+ */
+
+import type { AdminClient } from '../../kit/admin/admin-client.ts';
+import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
+import { ExitCode } from '../base/exit-code.ts';
+import { Fields, withDiskAdvice } from './copies.ts';
+import { copyInto } from './into.ts';
+import { type NamedSource, Names, writtenName } from './names.ts';
+import { type Format, printRows } from './results.ts';
+import { COLUMNS, openRows } from './rows.ts';
+import { type App, select } from './select.ts';
+
+interface QueryFlags extends AskFlags {
+  readonly csv?: boolean;
+  readonly into?: string;
+  readonly since?: number;
+  readonly until?: number;
+}
+
+/** @param words  a statement, or with `into` the names */
+export async function runQuery(words: readonly string[], flags: QueryFlags): Promise<number> {
+  const { into, since, until } = flags;
+  const format: Format = flags.json ? 'json' : flags.csv ? 'csv' : 'table';
+  return await asking(flags.clientPort, async (client) => {
+    if (into !== undefined && words.length === 0) throw new UsageError('--into needs the names of topics or tables');
+    if (into === undefined && words.length > 1) throw new UsageError('put the statement in quotes, as one argument');
+    const names = new Names(await ask(client, 'query.sources'));
+    const app: App = { client, names, times: { fromMs: since, toMs: until } };
+    const [sql] = words;
+    try {
+      if (into !== undefined) await printRows(['name', 'rows'], await copyInto(into, words, app), format);
+      else if (sql === undefined) await printNames(app, format);
+      else {
+        const { columns, rows } = await select(sql, app);
+        await printRows(columns, rows, format);
+      }
+    } catch (error) {
+      throw withDiskAdvice(error, into ?? null);
+    }
+    return ExitCode.ok;
+  });
+}
+
+async function printNames({ client, names }: App, format: Format): Promise<void> {
+  const rows: string[][] = [];
+  for (const source of names.all) {
+    const { sqlName, kind } = source;
+    const columns = [...COLUMNS[kind], ...(kind === 'topic' ? [] : await firstFields(client, source))];
+    rows.push([format === 'table' ? writtenName(sqlName) : sqlName, kind, columns.map(writtenName).join(', ')]);
+  }
+  await printRows(['name', 'kind', 'columns'], rows, format);
+}
+
+/** Those of the first page. */
+async function firstFields(client: AdminClient, source: NamedSource): Promise<readonly string[]> {
+  const fields = new Fields(source);
+  for await (const { values } of await openRows(client, source, {})) {
+    for (const value of values) fields.add(value);
+    if (values.length > 0) break;
+  }
+  return fields.names;
+}

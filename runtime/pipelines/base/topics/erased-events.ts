@@ -1,0 +1,132 @@
+/**
+ * Hides erased keys in a topic at an external broker, whose records an erase cannot remove: from `read` and `query`, and from a pipeline
+ * that reads them again, as in a reprocess or a backfill.
+ *
+ *     /threadkeeper/erased/<topic>           how many pages follow. Its version tells readers that one has changed
+ *     /threadkeeper/erased/<topic>/<page>    a list of erases: salted hashes of the keys or their prefix, and where the topic ended
+ *
+ * The marks in a state topic (erase-marks.ts) last only until their pipeline has passed them. These last until retention has removed
+ * the records, and a later erase takes their room.
+ */
+
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
+import type { TopicExtent } from '../../../../core/hooks/merge-access.ts';
+import type { Propagator, ScannedEvents } from '../../../../core/hooks/steps.ts';
+import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import { jsonIn, updateJson, type Znodes } from '../../../events/shared/znodes.ts';
+import { retry } from '../../../kit/retry.ts';
+
+/** The type of an erase's tombstones. They are not hidden, because they delete the key's row in a reader that the erase left out. */
+export const ERASED_EVENT = 'threadkeeper.erased';
+const ERASED_PATH = '/threadkeeper/erased';
+const HASHES_PER_ERASE = 2000;
+const PAGE_CHARS_MAX = 200_000;
+
+interface Erase extends TopicExtent {
+  /** Absent for whole keys. */
+  readonly prefixLength?: number | undefined;
+  readonly hashes: readonly string[];
+}
+
+export type IsErased = (stored: { readonly event: CloudEvent; readonly offset: number }, partition: number) => boolean;
+
+interface Place {
+  readonly topic: string;
+  readonly propagator: Pick<Propagator, 'bounds' | 'external'>;
+  readonly znodes: Znodes;
+  readonly seams: Seams;
+}
+
+export class ErasedEvents {
+  readonly #place: Place;
+  /** What this process has read of the pages. */
+  #known: { readonly version: number; readonly topicId: string; readonly isErased: IsErased } | null = null;
+
+  constructor(place: Place) {
+    this.#place = place;
+  }
+
+  /** Hides what the topic has of these keys now. */
+  async hide(keys: KeySelection, signal: AbortSignal): Promise<void> {
+    const { propagator, znodes, seams: time } = this.#place;
+    const { bounds } = propagator;
+    if (bounds === undefined) return;
+    const { topicId, ends } = await bounds.extent(signal);
+    const starts = await Promise.all(ends.map((_, partition) => bounds.startOf(partition, signal)));
+    const coversRecords = (one: TopicExtent) =>
+      one.topicId === topicId && one.ends.some((end, partition) => end > (starts[partition] ?? 0));
+    if (!coversRecords({ topicId, ends })) return;
+    const all = (keys.prefix === null ? [...keys.listed] : [keys.prefix]).map((key) => erasedKeyHash(topicId + key));
+    const update = (path: string, change: (value: unknown) => unknown) =>
+      updateJson({ znodes, path, time, signal }, change);
+    const needed = (value: unknown) => erasesIn(value).filter(coversRecords);
+    let page = 0;
+    for (let at = 0; at < all.length; at += HASHES_PER_ERASE) {
+      const erase = { topicId, ends, prefixLength: keys.prefix?.length, hashes: all.slice(at, at + HASHES_PER_ERASE) };
+      while (JSON.stringify(needed(await this.#readPage(page, signal))).length > PAGE_CHARS_MAX) page += 1;
+      await update(this.#pathOf(page), (value) => [...needed(value), erase]);
+    }
+    await update(this.#pathOf(), (pages) => Math.max(Number(pages ?? 0), page + 1));
+  }
+
+  /** For the erases up to now. Null if none has covered the topic. */
+  async check(signal: AbortSignal): Promise<IsErased | null> {
+    const { bounds, external } = this.#place.propagator;
+    const head = await this.#read(this.#pathOf(), signal);
+    if (head === null || bounds === undefined) return null;
+    const { topicId } = external?.listing?.address() ?? (await bounds.extent(signal));
+    if (this.#known?.version === head.version && this.#known.topicId === topicId) return this.#known.isErased;
+    const erases: Erase[] = [];
+    for (let page = 0; page < Number(jsonIn(head.data) ?? 0); page += 1)
+      erases.push(...erasesIn(await this.#readPage(page, signal)).filter((one) => one.topicId === topicId));
+    this.#known = { version: head.version, topicId, isErased: checkOf(erases, topicId) };
+    return this.#known.isErased;
+  }
+
+  async *skipIn(scan: AsyncIterable<ScannedEvents>, partition: number, signal: AbortSignal) {
+    let checking: Promise<IsErased | null> | undefined;
+    for await (const piece of scan) {
+      if (piece.events.length > 0) checking ??= this.check(signal);
+      const isErased = await checking;
+      yield isErased ? { ...piece, events: piece.events.filter((one) => !isErased(one, partition)) } : piece;
+    }
+  }
+
+  #pathOf(page?: number): string {
+    return `${ERASED_PATH}/${this.#place.topic}${page === undefined ? '' : `/${page}`}`;
+  }
+
+  #read(path: string, signal: AbortSignal) {
+    const { znodes, seams } = this.#place;
+    return retry(() => znodes.read(path), { time: seams, signal });
+  }
+
+  async #readPage(page: number, signal: AbortSignal): Promise<unknown> {
+    return jsonIn((await this.#read(this.#pathOf(page), signal))?.data ?? null);
+  }
+}
+
+function checkOf(erases: readonly Erase[], topicId: string): IsErased {
+  const prefixLengths = [...new Set(erases.map(({ prefixLength }) => prefixLength))];
+  const byHash = new Map<string, readonly Erase[]>();
+  /** Later events need no hash. */
+  const lastEnds: number[] = [];
+  for (const erase of erases) {
+    for (const hash of erase.hashes) byHash.set(hash, [...(byHash.get(hash) ?? []), erase]);
+    for (const [partition, end] of erase.ends.entries()) lastEnds[partition] = Math.max(end, lastEnds[partition] ?? 0);
+  }
+  return ({ event, offset }, partition) => {
+    const key = offset < (lastEnds[partition] ?? 0) && event.type !== ERASED_EVENT ? keyOf(event) : null;
+    const hasKey = (length: number | undefined) =>
+      byHash
+        .get(erasedKeyHash(topicId + key?.slice(0, length)))
+        ?.some(({ prefixLength, ends }) => prefixLength === length && offset < (ends[partition] ?? 0));
+    return key !== null && prefixLengths.some(hasKey);
+  };
+}
+
+function erasesIn(page: unknown): readonly Erase[] {
+  return Array.isArray(page) ? page : [];
+}

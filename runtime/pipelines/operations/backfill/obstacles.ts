@@ -1,0 +1,90 @@
+/** What keeps a backfill from starting by itself, although a command could run it (E796). */
+
+import { type AddedPart, hasOwnKeys } from '../../../../core/events/backfill/added-tables.ts';
+import { tablesIn } from '../../../../core/events/backfill/branch.ts';
+import { importedPath, importedTablesIn } from '../../../../core/events/backfill/imported-tables.ts';
+import { erasedMsIn, erasedPath, unnotedErasesPath } from '../../../../core/events/erase/last-erase.ts';
+import { firstStoredMs } from '../../../../core/hooks/topic-rewind.ts';
+import { jsonIn } from '../../../events/shared/znodes.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import type { LiveDefinition } from './live.ts';
+import type { Plan } from './plan.ts';
+
+/** The clocks of two machines may differ. */
+const SKEW_MS = 60_000;
+/** They need only each key's last value. */
+const OF_ROWS = ['groupBy', 'combineLatest', 'keep'];
+
+/** Null if nothing is in the way. */
+export async function obstacleIn(plan: Plan, part: AddedPart, live: LiveDefinition, signal: AbortSignal) {
+  const ofSteps = ofOlderSteps(plan) ?? ofChanged(plan, part.changed, live);
+  return ofSteps ?? (await ofImports(part, live)) ?? (await ofErases(plan, live, signal));
+}
+
+/** Only a table that had values before its deploy can lose any. */
+async function ofImports({ changed, returned }: AddedPart, { services, config, recipe }: LiveDefinition) {
+  const tables = tablesIn([...recipe.graph.from(changed), ...returned]);
+  if (tables.length === 0) return null;
+  const jsonAt = async (path: string) => jsonIn((await services.znodes.read(path))?.data ?? null);
+  const imported = importedTablesIn(
+    await jsonAt(importedPath(config.storedName)),
+    services.rounds.of(config.storedName),
+  );
+  const loss = 'and its backfill would delete those that have no events';
+  if (tables.some((table) => imported.includes(table))) return `you have imported values, ${loss}`;
+  const isUpgraded = erasedMsIn(await jsonAt(unnotedErasesPath(config.storedName))) !== null;
+  return isUpgraded ? `you may have imported values before the upgrade, ${loss}` : null;
+}
+
+/** The values behind a changed step have the mark, but they may have events that are gone. No worse value may replace them. */
+function ofChanged({ branch, cutoff }: Plan, changed: AddedPart['changed'], live: LiveDefinition): string | null {
+  const way = branch.graph.upTo(changed);
+  const hasHadLostEvents = way.some(({ name }) => cutoff?.added.includes(name) === false);
+  const lacking = way.find(({ name }) => cutoff?.marking.includes(name));
+  if (hasHadLostEvents && lacking !== undefined)
+    return `step ${lacking.name} needs events that its input no longer has`;
+  if (changed.length === 0 || canFindOwnKeys(live, branch)) return null;
+  return 'its values may come from any worker. Stop the other workers for its backfill';
+}
+
+/** Otherwise a key's value may be from another worker, which would not remove a mark that comes after its own backfill. */
+export function canFindOwnKeys(live: LiveDefinition, branch: Plan['branch']): boolean {
+  return live.hasAllPartitions || !hasOwnKeys(branch);
+}
+
+/** The plan's own refusals cover only the steps whose state it replaces. */
+function ofOlderSteps({ branch: { stored, running }, cutoff }: Plan): string | null {
+  const isCompacted = [...(cutoff?.tables.values() ?? [])].some(
+    ({ lost }) => lost[0]?.[0] === -Infinity && lost[0][1] === Infinity,
+  );
+  const older = running.find((step) => step.hasState && !stored.includes(step) && !OF_ROWS.includes(step.kind));
+  return isCompacted && older ? `step ${older.name} needs events that its input no longer has` : null;
+}
+
+/** An erase removes no events for a key that a step has made. One that was not noted has hidden none on Kafka either. */
+async function ofErases({ branch, starts }: Plan, { services, config }: LiveDefinition, signal: AbortSignal) {
+  const timeAt = async (path: string) => erasedMsIn(jsonIn((await services.znodes.read(path))?.data ?? null));
+  const erasedMs = hasOwnKeys(branch) ? await timeAt(erasedPath(config.storedName)) : null;
+  const upgradedMs = await timeAt(unnotedErasesPath(config.storedName));
+  if (erasedMs === null && upgradedMs === null) return null;
+  for (const { topic: name, offsets } of starts) {
+    const topic = services.topics.named(name);
+    if (topic.propagator.external === undefined && !hasOwnKeys(branch)) continue;
+    const firstMs = Math.min(
+      ...(await Promise.all(offsets.map((offset, at) => storedMsAt(topic, at, offset, signal)))),
+    );
+    const causeOf = (erased: string): string =>
+      `its backfill could bring back a key that ${erased}, because topic ${name} still has events from before that. Erase such keys again after the backfill`;
+    if (erasedMs !== null && firstMs <= erasedMs + SKEW_MS) return causeOf('you have erased');
+    if (upgradedMs !== null && firstMs <= upgradedMs + SKEW_MS)
+      return causeOf('you may have erased before the upgrade');
+  }
+  return null;
+}
+
+/** Infinity if the partition is empty, and -Infinity if its first record does not say. */
+async function storedMsAt({ propagator }: Topic, partition: number, offset: number, signal: AbortSignal) {
+  for await (const { events } of propagator.scanPartition(partition, offset, signal))
+    if (events[0] !== undefined) return firstStoredMs({ ...events[0], partition }, propagator.rewind) ?? -Infinity;
+  return Infinity;
+}

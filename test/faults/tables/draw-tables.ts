@@ -1,0 +1,152 @@
+/** Draws tables, and changes to them. Each has one right result: a step that depends on order never gets two values of one key and time. */
+
+import type { Prng } from '../../simulation/prng.ts';
+import { isFixed, type Kind, type Rule, type Step, type Table, type WindowStep } from './story.ts';
+
+const RULES: readonly Rule[] = ['count', 'large', 'max', 'mean', 'distinct', 'top'];
+const FIXED: readonly Kind[] = [
+  { tumbling: { sizeMs: 10_000 } },
+  { tumbling: { sizeMs: 10_000 } },
+  { tumbling: { sizeMs: 30_000 } },
+  { hopping: { sizeMs: 20_000, everyMs: 10_000 } },
+  { hopping: { sizeMs: 25_000, everyMs: 10_000 } },
+  { days: { timezone: 'Europe/Berlin' } },
+];
+const SESSION: Kind = { session: { gapMs: 9000 } };
+const DAY_MS = 86_400_000;
+const BY_GROUP: Step = { type: 'keyBy', by: 'group' };
+/** Its default is to delete. It also drops the zero of an empty group, which SQL does not have. */
+const HAVING: Step = { type: 'filter', deletes: true, isDefault: true };
+
+/** The parts of a table. Steps with state get names that no other table has. */
+class Parts {
+  readonly chance: Prng;
+  readonly #table: string;
+  #count = 0;
+
+  constructor(chance: Prng, table: string) {
+    this.chance = chance;
+    this.#table = table;
+  }
+
+  name(): string {
+    return `${this.#table}-${++this.#count}`;
+  }
+
+  maybe(...steps: readonly Step[]): readonly Step[] {
+    return this.chance.chance(0.25) ? steps : [];
+  }
+
+  named(type: 'scan' | 'process' | 'join' | 'lookup' | 'combineLatest'): Step {
+    return { type, name: this.name() };
+  }
+
+  rules(more: readonly Rule[] = []): readonly Rule[] {
+    return [...RULES, ...more].filter(() => this.chance.chance(0.25));
+  }
+
+  /** Steps without state, on facts. */
+  head(): readonly Step[] {
+    const filter = this.maybe({ type: 'filter', deletes: false, isDefault: true });
+    return [...filter, ...this.maybe({ type: 'map', factor: 2 }), ...this.maybe(BY_GROUP)];
+  }
+
+  having(): readonly Step[] {
+    return this.maybe(HAVING);
+  }
+
+  where(): readonly Step[] {
+    return this.chance.chance(0.5) ? [{ type: 'filter', deletes: this.chance.chance(0.7), isDefault: false }] : [];
+  }
+
+  groupBy(more: readonly Rule[] = []): Step {
+    return { type: 'groupBy', name: this.name(), rules: this.rules(more) };
+  }
+
+  /** Its results may go to another step with state. */
+  inner(kind = this.chance.pick(FIXED)): WindowStep {
+    return { type: 'window', name: this.name(), kind, early: false, rules: this.rules() };
+  }
+
+  last(kind = this.chance.pick(FIXED)): WindowStep {
+    return { ...this.inner(kind), early: this.chance.chance(0.5) };
+  }
+}
+
+const ORDERED: readonly Rule[] = ['first', 'last'];
+
+const SHAPES = {
+  keep: (parts) => parts.head(),
+  rows: (parts) => [...parts.where(), ...parts.maybe({ type: 'map', factor: 2 })],
+  groups: (parts) => [
+    ...parts.where(),
+    parts.groupBy(ORDERED),
+    ...parts.having(),
+    ...parts.maybe(HAVING, parts.groupBy()),
+  ],
+  window: (parts) => [...parts.head(), { ...parts.last(), rules: parts.rules(ORDERED) }, ...parts.having()],
+  copies: (parts) => [{ type: 'flatMap' }, parts.last(), ...parts.maybe({ type: 'map', factor: 2 })],
+  sliding: (parts) => [
+    ...parts.head(),
+    { ...parts.inner({ sliding: { sizeMs: 25_000 } }), rules: parts.rules(ORDERED) },
+    ...parts.having(),
+  ],
+  reduce: (parts) => [...parts.head(), { ...parts.last(), rules: ['reduce'] }],
+  scan: (parts) => [...parts.head(), parts.named('scan')],
+  session: (parts) => [...parts.head(), parts.last(SESSION)],
+  emitted: (parts) => [...parts.head(), parts.last(), { type: 'to' }],
+  windows: (parts) => [parts.inner(parts.chance.pick([SESSION, ...FIXED])), ...parts.maybe(BY_GROUP), parts.last()],
+  windowGroups: (parts) => [parts.inner(), { type: 'keyBy', by: 'window' }, parts.groupBy()],
+  join: (parts) => [parts.named('join'), parts.last()],
+  lookup: (parts) => [parts.named('lookup'), ...(parts.chance.chance(0.7) ? [parts.last()] : [])],
+  process: (parts) => [...parts.head(), parts.named('process'), ...parts.maybe(parts.last())],
+  latest: (parts) => [...parts.maybe(parts.inner()), parts.named('combineLatest')],
+  limits: (parts) => [parts.inner(), parts.named('combineLatest'), parts.named('scan')],
+} satisfies Record<string, (parts: Parts) => readonly Step[]>;
+
+export type Shape = keyof typeof SHAPES;
+
+/** Right in any order of arrival. */
+export const PROMPT_SHAPES: readonly Shape[] = ['keep', 'rows', 'groups', 'window', 'window', 'copies', 'sliding'];
+export const ALL_SHAPES = (Object.keys(SHAPES) as readonly Shape[]).filter((shape) => shape !== 'limits');
+/** They need a hit before each row: see `hasOneOrder` in judge.ts. */
+export const LIMIT_SHAPES: readonly Shape[] = ['limits', 'limits', 'latest', 'window'];
+
+function withHistory(chance: Prng, table: Table): Table {
+  const last = table.steps.findLast(({ type }) => type !== 'map' && type !== 'filter');
+  if (last?.type !== 'window' || 'sliding' in last.kind) return table;
+  const isRequired = last.early && 'hopping' in last.kind;
+  return { ...table, historyMs: chance.pick([DAY_MS, DAY_MS, DAY_MS, 45_000, isRequired ? DAY_MS : undefined]) };
+}
+
+export function drawTable(chance: Prng, name: string, shapes: readonly Shape[]): Table {
+  const shape = chance.pick(shapes);
+  const parts = new Parts(chance, name);
+  const steps: readonly Step[] = SHAPES[shape](parts);
+  // `keep` takes no history behind `to`, and an early hopping window needs one.
+  const fitted = steps.map((step) =>
+    shape === 'emitted' && isFixed(step) && 'hopping' in step.kind ? { ...step, early: false } : step,
+  );
+  return withHistory(chance, { name, from: shape === 'rows' || shape === 'groups' ? 'rows' : 'hits', steps: fitted });
+}
+
+/** A table that shares the first step with state of `other`. Null if it has no such step. */
+export function drawBranch(chance: Prng, name: string, other: Table, mayWindow: boolean): Table | null {
+  const at = other.steps.findIndex((step) => 'name' in step);
+  const shared = other.steps[at];
+  if (shared === undefined) return null;
+  const hasWindow = mayWindow && isFixed(shared) && !shared.early && chance.chance(0.5);
+  const tail: Step = hasWindow ? new Parts(chance, name).last() : { type: 'map', factor: 5 };
+  if (shared.type === 'join') return null;
+  return withHistory(chance, { name, from: other.from, steps: [...other.steps.slice(0, at + 1), tail] });
+}
+
+/** The step as a deploy changes it, or null. */
+export function drawChange(chance: Prng, step: Step): Step | null {
+  if (step.type === 'map') return { ...step, factor: step.factor + 5 };
+  if (!('rules' in step) || step.rules.includes('reduce')) return null;
+  if (isFixed(step) && 'tumbling' in step.kind && chance.chance(0.4))
+    return { ...step, kind: { tumbling: { sizeMs: step.kind.tumbling.sizeMs === 20_000 ? 10_000 : 20_000 } } };
+  const missing = RULES.filter((rule) => !step.rules.includes(rule));
+  return missing.length === 0 ? null : { ...step, rules: [...step.rules, chance.pick(missing)] };
+}
