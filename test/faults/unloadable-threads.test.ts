@@ -24,10 +24,7 @@ const work = ({ data }, { attempt }) => (data === 'exit' ? process.exit(1) : att
 export const job = defineJob({ name: 'job', ...options, threads: 2, run: work });
 export const plain = defineHandler({ name: 'plain', ...options, create: () => ({ handle: (...args) => ({ reply: work(...args) }) }) });`;
 
-/**
- * The job's threads end for lack of work, and the handler's by a crash. The replica has to answer a call first: it loads the code for
- * that up to a second after its start, and would otherwise miss the files too.
- */
+/** The job's threads end for lack of work, and the handler's by a crash. */
 const PROGRAM = `import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineApp } from 'threadkeeper';
@@ -39,7 +36,6 @@ const pipelines = [{ name: 'job', handler: { idleMs: 1, memoryMiB: 200 } }];
 const app = defineApp({ handlers: [job, plain], config: { pipelines } });
 const jobs = runsOf(app, job);
 await app.start();
-while ((await app.status()).replicas.length === 0) await pause(20);
 while (threads.some(({ threadId }) => threadId >= 0)) await pause(20);
 await Promise.all([once(process, 'SIGUSR2'), console.log('idle')]);
 await app.request('plain', { type: 'work', data: 'exit' }).catch(() => {});
@@ -53,6 +49,18 @@ console.log('waiting');
 console.log('attempts', await jobs.result(key), await reply);
 await app.stop();`;
 
+const REMOVING_PROGRAM = `import { renameSync } from 'node:fs';
+import { defineApp } from 'threadkeeper';
+const app = defineApp({ config: { ensemble: { inMemory: true } } });
+await app.start();
+renameSync('node_modules', 'node_modules.away');
+try {
+  console.log('replicas', (await app.status()).replicas.length);
+  await app.stop();
+} finally {
+  renameSync('node_modules.away', 'node_modules');
+}`;
+
 t.before(() => {
   mkdirSync(join(modules, 'sharpen'), { recursive: true });
   writeFileSync(join(modules, 'sharpen/index.js'), '');
@@ -62,6 +70,7 @@ t.before(() => {
   symlinkSync(join(THIS_CHECKOUT, 'node_modules'), join(installed, 'node_modules'));
   writeFileSync(join(cwd, 'handlers.mjs'), HANDLERS);
   writeFileSync(join(cwd, 'main.mjs'), PROGRAM);
+  writeFileSync(join(cwd, 'removing.mjs'), REMOVING_PROGRAM);
 });
 t.after.each(() => app.kill9());
 t.after(() => directory.remove());
@@ -98,6 +107,13 @@ for (const [situation, change, cause] of [
     assert.match(app.stdout, 'attempts 1 1');
   });
 }
+
+t('a replica that serves needs no further package to respond and to stop', async () => {
+  app = new ThreadkeeperProcess([], { cwd, main: 'removing.mjs' });
+  assert.is(await app.ended, 0, app.stderr);
+  assert.match(app.stdout, 'replicas 1');
+  assert.not.match(app.stderr, 'replica');
+});
 
 async function printed(text: string): Promise<void> {
   await eventually(() => app.stdout.includes(text), PATIENT).catch(() => assert.unreachable(app.stdout + app.stderr));

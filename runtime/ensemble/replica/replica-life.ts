@@ -9,6 +9,7 @@ import { parentPort } from 'node:worker_threads';
 import zlib from 'node:zlib';
 import { invariant } from '../../../core/kit/assert.ts';
 import { useNativeCrc32 } from '../../../core/kit/crc32.ts';
+import { exposeControl } from '../../kit/bus/control.ts';
 import { marked } from '../../kit/bus/own-messages.ts';
 import { toPlainError } from '../../kit/bus/plain-error.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
@@ -18,6 +19,7 @@ import { serveLink } from '../net/client-carrier.ts';
 import { type ClientPorts, openClientPorts } from '../net/client-ports.ts';
 import { HistoryService } from './history-service.ts';
 import type { LinkService, LinkServiceModule, ServedLink } from './link-service.ts';
+import { replicaControl } from './replica-control.ts';
 import { ReplicaHost, type ReplicaHostOptions } from './replica-host.ts';
 import { ReplicaMeters } from './replica-meters.ts';
 import { replicaOptions, treeOptions } from './replica-options.ts';
@@ -37,12 +39,6 @@ function loadService(module: string): Promise<LinkServiceModule> {
   for (const [end, load] of ownServices) if (module.endsWith(end)) return load();
   return import(module);
 }
-
-/**
- * The control calls need comlink, which is loaded at the first call, or after this time at the latest: a stop must not
- * depend on files that may have been deleted by then.
- */
-const LOAD_CONTROL_WITHIN_MS = 1000;
 
 /** Call it once, in a worker thread. */
 export function awaitBegin(): void {
@@ -134,8 +130,6 @@ class ReplicaLife {
   readonly #admin: ReplicaAdmin;
   readonly #pulse: NodeJS.Timeout;
   readonly #ports: Promise<ClientPorts>;
-  readonly #controlTimer: NodeJS.Timeout;
-  #isControlLoading = false;
   #service: Promise<LinkService> | null = null;
 
   /** Reads the storage back, which blocks the thread, and starts to open the client ports. */
@@ -154,12 +148,12 @@ class ReplicaLife {
         host.replica.statistics.counts.authFailures += 1;
       },
     });
-    this.#controlTimer = setTimeout(() => this.#takeCalls(), LOAD_CONTROL_WITHIN_MS).unref();
   }
 
   async open(): Promise<void> {
     this.#options.inbox.listen((message) => this.#onMessage(message));
     const ports = await this.#ports;
+    this.#takeCalls();
     const { adminPort, metricsPort } = await this.#admin.open(ports);
     post({ type: 'listening', port: ports.port, securePort: ports.securePort, adminPort, metricsPort });
   }
@@ -201,8 +195,6 @@ class ReplicaLife {
   #onMessage(message: ToReplicaThread): void {
     const host = this.#host;
     switch (message.type) {
-      case 'control':
-        return this.#takeCalls();
       case 'members':
         return host.onMembers(message.members);
       case 'quorumDiskSpace':
@@ -227,17 +219,6 @@ class ReplicaLife {
   }
 
   #takeCalls(): void {
-    if (this.#isControlLoading) return;
-    this.#isControlLoading = true;
-    this.#loadControl().catch(this.#options.fail);
-  }
-
-  async #loadControl(): Promise<void> {
-    await this.#ports;
-    const [{ exposeControl }, { replicaControl }] = await Promise.all([
-      import('../../kit/bus/control.ts'),
-      import('./replica-control.ts'),
-    ]);
     const { inbox } = this.#options;
     const calls: ReplicaControl = {
       ...replicaControl(this.#host, () => this.#service),
@@ -255,7 +236,6 @@ class ReplicaLife {
   }
 
   async #close(): Promise<void> {
-    clearTimeout(this.#controlTimer);
     await (await this.#service)?.close();
     await this.#host.close();
     await (await this.#ports).close();

@@ -1,9 +1,8 @@
 /** The supervisor's handle of a thread that runs a replica: messages, control calls, and why it ended. */
 
-import type { MessagePort, Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { hasCode } from '../../../core/kit/errors.ts';
-import type { ControlLink } from '../../kit/bus/control.ts';
-import { makeControlPorts } from '../../kit/bus/control-ports.ts';
+import { type ControlLink, makeControlPorts, openControl } from '../../kit/bus/control.ts';
 import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { fromPlainError } from '../../kit/bus/plain-error.ts';
 import { monotonicMs } from '../../kit/clock.ts';
@@ -20,10 +19,10 @@ interface ReplicaWorkerListener {
 }
 
 export class ReplicaWorker {
+  /** Its calls are rejected once the thread has ended. */
+  readonly control: ControlLink<ReplicaControl>;
   readonly #worker: Worker;
-  readonly #controlPort: MessagePort;
   readonly #startedAtMs = monotonicMs();
-  #control: Promise<ControlLink<ReplicaControl>> | null = null;
   #failure: Error | null = null;
   /** Removes all listeners from the thread. */
   readonly #detach: () => void;
@@ -31,7 +30,7 @@ export class ReplicaWorker {
   /** @param worker  a thread that waits for `begin` */
   constructor(worker: Worker, data: Omit<ReplicaThreadData, 'control'>, listener: ReplicaWorkerListener) {
     const { port1, port2 } = makeControlPorts();
-    this.#controlPort = port1;
+    this.control = openControl(port1);
     this.#worker = worker;
     const begin: ToReplicaThread = { type: 'begin', data: { ...data, control: port2 } };
     worker.postMessage(marked(begin), [port2]);
@@ -41,7 +40,7 @@ export class ReplicaWorker {
     });
     const onError = (error: Error): void => this.setFailure(error);
     const onExit = (): void => {
-      this.#controlPort.close();
+      port1.close();
       listener.onExit();
     };
     worker.on('message', onMessage).on('error', onError).once('exit', onExit);
@@ -49,7 +48,7 @@ export class ReplicaWorker {
     this.#detach = () => {
       disown();
       worker.off('message', onMessage).off('error', onError).off('exit', onExit);
-      this.#controlPort.close();
+      port1.close();
     };
   }
 
@@ -71,15 +70,6 @@ export class ReplicaWorker {
     this.#worker.postMessage(marked(message), 'port' in message ? [message.port] : []);
   }
 
-  /** Its calls are rejected once the thread has ended. */
-  control(): Promise<ControlLink<ReplicaControl>> {
-    if (this.#control === null) {
-      this.send({ type: 'control' });
-      this.#control = import('../../kit/bus/control.ts').then(({ openControl }) => openControl(this.#controlPort));
-    }
-    return this.#control;
-  }
-
   /** Without warning, like a crash. */
   async terminate(): Promise<void> {
     await this.#worker.terminate();
@@ -97,8 +87,7 @@ export class ReplicaWorker {
     this.#worker.once('exit', onExit);
     const grace = setTimeout(() => void this.terminate(), graceMs);
     try {
-      const control = await this.control();
-      const parked = control.call('park').then(() => this.#worker);
+      const parked = this.control.call('park').then(() => this.#worker);
       const thread = await Promise.race([parked, exited]);
       if (thread !== null) this.#detach();
       return thread;
@@ -115,9 +104,8 @@ export class ReplicaWorker {
   async stop(graceMs: number): Promise<void> {
     const exited = new Promise<void>((resolve) => this.#worker.once('exit', () => resolve()));
     const grace = setTimeout(() => void this.terminate(), graceMs);
-    const control = await this.control();
     // If the thread dies during this call, it has stopped too.
-    control.call('stop').catch(() => undefined);
+    this.control.call('stop').catch(() => undefined);
     await exited;
     clearTimeout(grace);
   }

@@ -93,8 +93,6 @@ export type ToReplicaThread =
   | { readonly type: 'exit' }
   | { readonly type: 'peer'; readonly peer: PeerId; readonly port: MessagePort }
   | (WantedLink & { readonly port: MessagePort })
-  /** Calls of `ReplicaControl` follow. */
-  | { readonly type: 'control' }
   /** The addresses of all replicas, including this one. */
   | { readonly type: 'members'; readonly members: readonly EnsembleMember[] }
   /** Whether a majority of the replicas has free disk space. Without this message it has. */

@@ -11,7 +11,7 @@ t('messages are kept in order while nobody listens, and after hold', async () =>
   const { port1, port2 } = new MessageChannel();
   const inbox = new ThreadInbox(port2);
   const send = (count: number): void => {
-    for (let index = 0; index < count; index++) port1.postMessage(marked({ type: 'control' }));
+    for (let index = 0; index < count; index++) port1.postMessage(marked({ type: 'exit' }));
   };
   const heard: string[] = [];
   const hearAs = (name: string, most: number) => (_message: ToReplicaThread) => {
