@@ -332,7 +332,7 @@ function declareRuns(events: Command, run: RunCommand): void {
   ofRuns('count', 'count runs by status or phase')
     .addOption(new Option('--by <WHAT>', 'what to count by (default: status)').choices(['status', 'phase']))
     .action(run(async () => (await import('./events/runs.ts')).countRuns));
-  ofRuns('retry', 'continue held runs, failed jobs, and failed runs without a version')
+  ofRuns('retry', 'continue held runs and failed jobs')
     .addOption(
       new Option('--key <K>', 'only this run; it may also be in a backoff').conflicts([
         'phase',
@@ -359,7 +359,7 @@ function declareRuns(events: Command, run: RunCommand): void {
     .addOption(new Option('--phase <PHASE>', 'only runs in this phase').choices(PHASES))
     .option('--keep-running', 'spare the jobs and runs that are running')
     .option('--no-undo', 'undo no steps')
-    .option('--all', 'all runs that have not ended, and failed ones without a version')
+    .option('--all', 'all runs that have not ended')
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText(...examples('threadkeeper events runs cancel orders --prefix acme/ --status held'))
     .action(run(async () => (await import('./events/runs.ts')).cancelRuns));

@@ -5,9 +5,8 @@ import { ask } from '../base/asking.ts';
 import { explainNoChange } from '../base/printing.ts';
 
 const RULES = {
-  retry:
-    'A retry takes held runs, failed jobs, and failed runs of a workflow without a version. To end the backoffs of jobs, use --phase delayed',
-  cancel: 'A cancel takes open runs, and failed ones that could be retried. For failed jobs, use --status failed',
+  retry: 'A retry takes held runs and failed jobs. To end the backoffs of jobs, use --phase delayed',
+  cancel: 'A cancel takes open runs. For failed jobs, use --status failed',
   remove: 'A removal takes only ended runs that no open parent needs',
 };
 
