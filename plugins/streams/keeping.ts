@@ -17,3 +17,10 @@ export function keepingOf(step: Pick<Call, 'kind'>, reached: readonly Call[]): K
     mayHoldEarlier: reached.some(({ kind, plan }) => kind === 'filter' && !(plan.deletes && step.kind === 'sliding')),
   };
 }
+
+/** These may have a clock, but take a value however late it is. */
+const NEVER_LATE: readonly string[] = [...KEEPS_KEYS, 'from', 'mapAsync', 'flatMap', 'keyBy', 'scan', 'keep', 'to'];
+
+export function takesLateValues(step: Pick<Call, 'kind' | 'plan'> & { readonly keeping: Keeping | null }): boolean {
+  return NEVER_LATE.includes(step.kind) || (step.plan.amendsIfKept === true && step.keeping !== null);
+}

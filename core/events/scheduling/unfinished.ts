@@ -137,6 +137,19 @@ export class UnfinishedEvents {
     return firsts;
   }
 
+  /** The partitions with a redriven event that waits only for its turn or its result. Visits every queue. */
+  redrivenPartitions(): ReadonlySet<number> {
+    const found = new Set<number>();
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      const { first } = queue;
+      // One that is further back comes first once the events before it are handled.
+      if (first === null || first.hasCredit || first.isStuck || !first.kind.isPublished) continue;
+      if (first.delivery.offset < 0) found.add(first.partition);
+      first.shrink();
+    }
+    return found;
+  }
+
   /** Whether an event of the partition is running, or waits for anything but its turn. Visits every queue. */
   hasBegunIn(partition: number): boolean {
     for (let queue = this.#queues.newest; queue !== null; queue = queue.older)

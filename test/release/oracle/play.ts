@@ -140,7 +140,7 @@ async function redriveOne(app: App, name: string, choice: number): Promise<boole
   return id !== undefined;
 }
 
-/** `catchUp` alone waits neither for a redriven event, nor in every release for a busy key. */
+/** `catchUp` alone does not wait in every release for a redriven event or a busy key. */
 async function settle(app: App, all: readonly Definition[]): Promise<readonly PipelineStatus[]> {
   for (;;) {
     await Promise.all(all.map(({ name }) => app.catchUp(name)));

@@ -199,8 +199,8 @@ export abstract class Operations {
   }
 
   /**
-   * Resolves once the pipeline has handled the events that were stored before this call. It does not wait for tasks, nor for events
-   * that are delayed, parked or in a long backoff, nor for those of their keys that wait behind them.
+   * Resolves once the pipeline has handled the events that were stored or redriven before this call. It does not wait for tasks, nor for
+   * events that are delayed, parked or in a long backoff, nor for those of their keys that wait behind them.
    *
    * With tenants or priorities, it waits through long backoffs too. A handler must not await it for its own pipeline.
    * @returns the offset at which each partition ended

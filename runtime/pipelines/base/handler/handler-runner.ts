@@ -79,8 +79,8 @@ export interface HandlerRunner {
   held?(request: InspectRequest): Promise<InspectedState>;
   /** Its steps and its event time. Only operators have those. */
   report?(facts: StreamFacts): StreamReport;
-  /** The kinds of its operators, or of its definition's steps. */
-  readonly stepKinds?: readonly string[];
+  /** See `InnerSteps`. */
+  readonly takesLateValues?: boolean;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
 }

@@ -128,7 +128,15 @@ export async function reachedOffsets(running: RunningPipelines, pipeline: string
   });
 }
 
+/** A redriven event has no offset, so its partition has reached none until it is handled. */
 async function finishedOffsets(running: RunningPipelines, pipeline: string): Promise<Offsets> {
+  const offsets = Object.entries(await offsetsBeforeIndex(running, pipeline));
+  if (running.named(pipeline).state === 'paused') return Object.fromEntries(offsets);
+  const redriven = intakeOf(running, pipeline).scheduler.unfinished.redrivenPartitions();
+  return Object.fromEntries(offsets.filter(([partition]) => !redriven.has(Number(partition))));
+}
+
+async function offsetsBeforeIndex(running: RunningPipelines, pipeline: string): Promise<Offsets> {
   const intake = intakeOf(running, pipeline);
   if (intake.store.kind !== 'durable') return await settledOffsets(running, pipeline);
   // The scheduler gets the stored queues of a partition when that is loaded.

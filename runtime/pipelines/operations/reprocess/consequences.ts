@@ -123,12 +123,9 @@ function actsOnTime({ byName }: RunningPipelines, name: string): boolean {
   return byName.get(name)?.stages.sink?.orders != null;
 }
 
-/** A definition of these steps alone has a clock, but takes a value however late it is. */
-const NEVER_LATE = ['from', 'map', 'mapAsync', 'flatMap', 'filter', 'tap', 'keyBy', 'merge', 'scan', 'keep', 'to'];
-
 function mayRefuseLate(running: RunningPipelines, name: string): boolean {
-  const kinds = running.byName.get(name)?.stages.sink?.sink.parts.options.runner.stepKinds;
-  return actsOnTime(running, name) && kinds?.every((kind) => NEVER_LATE.includes(kind)) !== true;
+  const runner = running.byName.get(name)?.stages.sink?.sink.parts.options.runner;
+  return actsOnTime(running, name) && runner?.takesLateValues !== true;
 }
 
 /** For a redrive: the windows and joins that its events reach may have closed by now. */

@@ -128,8 +128,8 @@ export class OperatorRunner implements HandlerRunner {
     return this.tick === undefined ? null : this.#parts.orders;
   }
 
-  get stepKinds(): readonly string[] {
-    return this.#parts.chain.steps.map(({ kind }) => kind);
+  get takesLateValues(): boolean {
+    return this.#parts.chain.inner?.takesLateValues ?? false;
   }
 
   get entryKeyFinders(): EntryKeyFinders {
