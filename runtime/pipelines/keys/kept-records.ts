@@ -9,6 +9,7 @@
  */
 
 import { importedEntries } from '../../../core/compat/kept-deletions.ts';
+import { mayUndoEdit, noteOfEdit } from '../../../core/events/backfill/manual-edits.ts';
 import { type EntryChanges, parseEntryChanges } from '../../../core/events/entries/entries.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
@@ -143,10 +144,12 @@ export class KeptRecords implements CommitPart {
   /**
    * For a backfill. @returns whether these changes are committed, here or on their way home
    * @param from  the partitions that it has computed them from. They count only while this process has those
+   * @param edits  `spare` leaves out each change that could undo a `setState`
    */
   replace(
     changes: readonly { readonly key: string; readonly change: KeptChange }[],
     from: readonly number[],
+    edits: 'overrule' | 'spare' = 'overrule',
   ): Promise<boolean> {
     const count = changes.reduce((sum, { change }) => sum + 1 + this.#recordsOf(change), 0);
     const settled = new Promise<boolean>((onSettled) => {
@@ -154,6 +157,7 @@ export class KeptRecords implements CommitPart {
         if (!from.every((partition) => this.#claim(partition, draft))) throw new FencedError('a partition has moved');
         for (const { key, change } of changes) {
           const drafted = this.#keyIn(draft, key);
+          if (edits === 'spare' && mayUndoEdit(key, change, drafted.text, draft)) continue;
           if (drafted.lastForwarded === undefined && this.#claim(drafted.home, draft))
             this.#apply(change, drafted, draft);
           else this.#forward(change, String(from[0]), drafted, draft);
@@ -283,6 +287,9 @@ export class KeptRecords implements CommitPart {
       return deletion && Number(deletion.text);
     });
     if (reply?.error !== undefined) return [reply];
+    const edit = change.type === 'set' ? noteOfEdit(key, change.change) : null;
+    if (edit !== null && draft.noteOf(edit) === null)
+      draft.add({ type: 'note', partition: 0, name: edit, text: '1', expiresMs: NEVER });
     const record = text === drafted.text ? undefined : text;
     if (record !== undefined) draft.add({ type: 'key', partition, key, text: record });
     if (record !== undefined) drafted.text = record;
@@ -325,7 +332,7 @@ export class KeptRecords implements CommitPart {
     if (change.type === 'partial') return 2;
     if (change.type === 'set')
       return (
-        2 + ofTimeline + Object.keys(change.change.entries ?? {}).length + valueRecordsOf(JSON.stringify(change).length)
+        3 + ofTimeline + Object.keys(change.change.entries ?? {}).length + valueRecordsOf(JSON.stringify(change).length)
       );
     return (
       1 + ofTimeline + (change.type === 'expiry' ? 0 : change.text === null ? 1 : valueRecordsOf(change.text.length))

@@ -3,6 +3,7 @@
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
+import { KeptRecords } from '../../../runtime/pipelines/keys/kept-records.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { Site, valuesOf } from './backfill-support.ts';
@@ -296,6 +297,31 @@ t('it leaves a value from setState, and deletes one that only the partial state 
   app = await feed(await site.deploy(defined(old, small), ONE));
   assert.equal(await marked(app, 'small'), { b: 99 });
 });
+
+for (const [what, state, raw, expected, finding] of [
+  ['a value that you set', 99, false, 99, /^$/],
+  ['a key that you delete', null, false, undefined, /you have deleted a key/],
+  ['a value that you import', { value: 99, rankMs: 0 }, true, 99, /you have imported values/],
+] as const)
+  t(`${what} stays, also if the backfill has already compared its key`, async () => {
+    const before = await feed(await site.deploy(defined(old)), at(1, 'a', 1), at(1, 'b', 2));
+    const { replace } = KeptRecords.prototype;
+    KeptRecords.prototype.replace = async function (...call) {
+      KeptRecords.prototype.replace = replace;
+      await before.setState('p/sums', 'a', { state }, { raw });
+      return await replace.apply(this, call);
+    };
+    try {
+      await site.reload(defined(old, sums));
+      await feed(before);
+    } finally {
+      KeptRecords.prototype.replace = replace;
+    }
+    assert.is(await before.stateOf('p/sums', 'a'), expected);
+    assert.match(await findingsOf(before), finding);
+    await before.backfill('p/sums');
+    assert.equal(await marked(before, 'sums'), { a: 1, b: 2 });
+  });
 
 t('live events count once while it writes many keys in pieces, and are handled in between', async () => {
   const keys = Array.from({ length: 12_000 }, (_, key) => `k${key}`);

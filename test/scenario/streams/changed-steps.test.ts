@@ -125,6 +125,35 @@ t('it waits if you have imported values, which may have no events, until a repro
   assert.equal(await windowsOf(await deploy({ rules: BOTH, sizeMs: 20_000 })), ['0-20: 2 3', '20-40: 1 4']);
 });
 
+t('it waits if you have deleted a key, which only the command brings back', async () => {
+  await (await deploy({}, ...EVENTS, at(21, 'b', 1))).setState('p/windows', 'b', { state: null });
+  const app = await deploy({ rules: BOTH });
+  assert.equal([Object.keys(await valuesOf(app, 'p/windows')), await windowsOf(app)], [['a'], MARKED]);
+  assert.match(await findingsOf(app), /you have deleted a key .* events backfill p\/windows`/);
+  await app.backfill('p/windows');
+  await app.catchUp('p');
+  assert.equal([Object.keys(await valuesOf(app, 'p/windows')), await findingsOf(app)], [['a', 'b'], '']);
+});
+
+t('it waits if you have deleted a window of a history', async () => {
+  const name = [0, 10_000].map((ms) => new Date(START_MS + ms).toISOString()).join('/');
+  await (await deploy({}, ...EVENTS)).setState('p/windows', 'a', { entries: { [name]: null } });
+  assert.equal(await windowsOf(await deploy({ rules: BOTH })), MARKED.slice(1));
+});
+
+t('it leaves a value that you have set, and waits for no deletion that was refused or in another table', async () => {
+  const beside: Version['beside'] = (_, values) => values.keep({ name: 'other' });
+  const before = await deploy({ beside }, ...EVENTS, at(21, 'b', 1));
+  await before.setState('p/windows', 'b', { state: 'mine' });
+  await before.setState('p/other', 'a', { state: null });
+  await assert.rejects(before.setState('p/windows', 'a', { state: null }, { ifState: 0 }), /differs from ifState/);
+  const app = await deploy({ beside, rules: BOTH });
+  assert.equal(
+    [await windowsOf(app), await app.stateOf('p/windows', 'b'), await valuesOf(app, 'p/other')],
+    [WHOLE, 'mine', { b: 1 }],
+  );
+});
+
 for (const policy of [{}, { onPoison: 'skip' } as const])
   t(`an old event that fails in the new aggregate costs no value: ${JSON.stringify(policy)}`, async () => {
     const of = (value: number) => (value === 2 ? assert.unreachable('it has no such field') : value);

@@ -8,6 +8,7 @@
 
 import { type AddedPart, addedParts, unionOfParts } from '../../../../core/events/backfill/added-tables.ts';
 import { type Branch, tablesIn } from '../../../../core/events/backfill/branch.ts';
+import { obstacleOfEdits } from '../../../../core/events/backfill/manual-edits.ts';
 import { commandsFor } from '../../../../core/events/backfill/step-notes.ts';
 import type { Remark } from '../../../../core/events/notices/remarks.ts';
 import type { IsCounted } from '../../../../core/events/results/set-aside.ts';
@@ -233,6 +234,10 @@ export class Fill {
     await this.#follow(work, cut);
     this.#isWriting = true;
     await pieces.write(cut, PIECE_MS, this.#signal);
+    // After such an edit, the piece has left out its table. The next try reports why.
+    const edit = obstacleOfEdits(tablesIn(work.plan.branch.stored), work.live.sink.intake.store);
+    if (edit !== null) this.interrupt(edit);
+    this.#signal.throwIfAborted();
     return true;
   }
 

@@ -2,7 +2,7 @@
 
 import { type AddedPart, hasOwnKeys } from '../../../../core/events/backfill/added-tables.ts';
 import { tablesIn } from '../../../../core/events/backfill/branch.ts';
-import { importedPath, importedTablesIn } from '../../../../core/events/backfill/imported-tables.ts';
+import { obstacleOfEdits } from '../../../../core/events/backfill/manual-edits.ts';
 import { erasedMsIn, erasedPath, unnotedErasesPath } from '../../../../core/events/erase/last-erase.ts';
 import { firstStoredMs } from '../../../../core/hooks/topic-rewind.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
@@ -18,22 +18,16 @@ const OF_ROWS = ['groupBy', 'combineLatest', 'keep'];
 /** Null if nothing is in the way. */
 export async function obstacleIn(plan: Plan, part: AddedPart, live: LiveDefinition, signal: AbortSignal) {
   const ofSteps = ofOlderSteps(plan) ?? ofChanged(plan, part.changed, live);
-  return ofSteps ?? (await ofImports(part, live)) ?? (await ofErases(plan, live, signal));
+  const ofEdits = obstacleOfEdits(tablesIn(part.branch.stored), live.sink.intake.store);
+  return ofSteps ?? ofEdits ?? (await ofUnnotedEdits(part, live)) ?? (await ofErases(plan, live, signal));
 }
 
-/** Only a table that had values before its deploy can lose any. */
-async function ofImports({ changed, returned }: AddedPart, { services, config, recipe }: LiveDefinition) {
-  const tables = tablesIn([...recipe.graph.from(changed), ...returned]);
-  if (tables.length === 0) return null;
-  const jsonAt = async (path: string) => jsonIn((await services.znodes.read(path))?.data ?? null);
-  const imported = importedTablesIn(
-    await jsonAt(importedPath(config.storedName)),
-    services.rounds.of(config.storedName),
-  );
-  const loss = 'and its backfill would delete those that have no events';
-  if (tables.some((table) => imported.includes(table))) return `you have imported values, ${loss}`;
-  const isUpgraded = erasedMsIn(await jsonAt(unnotedErasesPath(config.storedName))) !== null;
-  return isUpgraded ? `you may have imported values before the upgrade, ${loss}` : null;
+/** A `setState` before the upgrade has left no note. An added table had no values then. */
+async function ofUnnotedEdits({ changed, returned }: AddedPart, { services, config, recipe }: LiveDefinition) {
+  if (tablesIn([...recipe.graph.from(changed), ...returned]).length === 0) return null;
+  const noted = await services.znodes.read(unnotedErasesPath(config.storedName));
+  if (erasedMsIn(jsonIn(noted?.data ?? null)) === null) return null;
+  return 'you may have imported values before the upgrade, or deleted keys, and its backfill would undo that';
 }
 
 /** The values behind a changed step have the mark, but they may have events that are gone. No worse value may replace them. */

@@ -158,7 +158,8 @@ export class Pieces {
     const page: { readonly key: string; readonly change: KeptChange }[] = [];
     let [looks, chars] = [0, 0];
     const flush = async (): Promise<void> => {
-      if (page.length > 0) requireCommit((await parts.kept?.replace(page.splice(0), this.#live.partitions)) === true);
+      if (page.length > 0)
+        requireCommit((await parts.kept?.replace(page.splice(0), this.#live.partitions, 'spare')) === true);
       [looks, chars] = [0, 0];
     };
     for (const one of this.#shadow.values.differences((use) => mirror.read(use), tablesIn(branch.stored), cutoff)) {

@@ -1,20 +1,16 @@
 /** `setState` for a value of `keep`. It waits for no event, and works while the steps are paused or held. */
 
-import { importedPath, withImported } from '../../../../core/events/backfill/imported-tables.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { textOfSet } from '../../../../core/events/results/kept-changes.ts';
 import { RequestError, refusalMessage } from '../../../../core/events/results/reply.ts';
 import { storedKeyOf } from '../../../../core/events/state/kept-values.ts';
 import { SET_EVENT, type StateChange, setEventOf } from '../../../../core/events/state/set-state.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { updateJson } from '../../../events/shared/znodes.ts';
 import { roomCheckOf } from '../../event-path/commit/key-records.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 
 /** A partition that moves causes one refusal. */
 const TRIES = 3;
-/** An import has many keys, and needs one note. By the running pipeline, and by its round and table. */
-const importNotes = new WeakMap<object, Map<string, Promise<unknown>>>();
 
 /** @throws RequestError */
 export async function setKept(
@@ -46,24 +42,7 @@ export async function setKept(
   };
   const gate = running.named(name).intake?.gate;
   const send = (request: EventInit) => gate?.pass(key, () => write(request)) ?? write(request);
-  const asking = requests.ask(setEventOf(key, change), { topic, pipeline: name, send });
-  await Promise.all([asking, change.raw === true && noteImport(running, name, table)]);
-}
-
-function noteImport(running: RunningPipelines, name: string, table: string): Promise<unknown> {
-  const { znodes, seams: time, closing: signal, rounds } = running.services;
-  const { storedName } = running.configOf(name);
-  const [pipeline, round] = [running.named(name), rounds.of(storedName)];
-  const [notes, id] = [importNotes.get(pipeline) ?? new Map<string, Promise<unknown>>(), `${round} ${table}`];
-  const write = () =>
-    updateJson({ znodes, path: importedPath(storedName), time, signal }, (json) => withImported(json, round, table));
-  const forget = (error: unknown): never => {
-    notes.delete(id);
-    throw error;
-  };
-  const noting = notes.get(id) ?? write().catch(forget);
-  importNotes.set(pipeline, notes.set(id, noting));
-  return noting;
+  await requests.ask(setEventOf(key, change), { topic, pipeline: name, send });
 }
 
 /** It waits for the new sink during a reload. */
