@@ -8,6 +8,9 @@ import { isOperand, type Term } from './statement.ts';
 
 const ORDERINGS = ['<', '<=', '>', '>='];
 const EQUALITIES = ['=', '==', '!=', '<>'];
+const AFTER_IS = ['not', 'distinct', 'from'];
+/** After `is`, these words are part of the operator. */
+const TRUTHS = ['true', 'false', 'null'];
 const TIME_COLUMN = /^["`[]?(?:time|start|end)["`\]]?$/;
 /** In lower case. A beginning of our form, such as `'2027-01-03T15'`, compares rightly as it is. */
 const OTHER_FORMS = [
@@ -22,14 +25,15 @@ const OTHER_FORMS = [
 export function withRightTimes(sql: string, terms: readonly Term[]): string {
   if (!terms.some(hasOtherForm)) return sql;
   const sides = new Set(comparisonsIn(terms).flat());
-  const write = (term: Term): string => {
+  const write = (term: Term, before?: Term): string => {
     let [text, at] = ['', term.from];
-    for (const part of term.parts) {
-      text += sql.slice(at, part.from) + write(part);
+    for (const [index, part] of term.parts.entries()) {
+      text += sql.slice(at, part.from) + write(part, term.parts[index - 1]);
       at = part.to;
     }
     text += sql.slice(at, term.to);
-    return sides.has(term) ? inOurForm(text) : text;
+    if (!sides.has(term)) return text;
+    return before?.word === 'in' ? rowsInOurForm(text) : inOurForm(text);
   };
   return write({ from: 0, to: sql.length, word: '', parts: terms });
 }
@@ -41,11 +45,16 @@ function inOurForm(operand: string): string {
   return ` iif(${isDate}, ${converted}, ${operand}) `;
 }
 
+function rowsInOurForm(subquery: string): string {
+  return `(with "compared rows"(one) as ${subquery} select ${inOurForm('one')} from "compared rows")`;
+}
+
 /** The operands of each comparison that may mix forms. A time column may also meet another form through an alias. */
 function comparisonsIn(terms: readonly Term[]): readonly (readonly Term[])[] {
   return terms.flatMap((term, at) => {
     const operands = operandsAround(terms, at);
-    const mayMix = (one: Term) => hasOtherForm(one) || (!EQUALITIES.includes(term.word) && has(one, [TIME_COLUMN]));
+    const isOrdering = ORDERINGS.includes(term.word) || term.word === 'between';
+    const mayMix = (one: Term) => hasOtherForm(one) || (isOrdering && has(one, [TIME_COLUMN]));
     const isComparison = operands.every(isOperand) && !operands.some(isRowValue) && operands.some(mayMix);
     return [...(isComparison ? [operands] : []), ...comparisonsIn(term.parts)];
   });
@@ -54,13 +63,31 @@ function comparisonsIn(terms: readonly Term[]): readonly (readonly Term[])[] {
 function operandsAround(terms: readonly Term[], at: number): readonly (Term | undefined)[] {
   const word = terms[at]?.word ?? '';
   if (ORDERINGS.includes(word) || EQUALITIES.includes(word)) return [terms[at - 1], terms[at + 1]];
-  if (word !== 'between' || terms[at + 2]?.word !== 'and') return [];
-  return [terms[at - (terms[at - 1]?.word === 'not' ? 2 : 1)], terms[at + 1], terms[at + 3]];
+  const left = terms[at - (terms[at - 1]?.word === 'not' ? 2 : 1)];
+  if (word === 'between') return terms[at + 2]?.word === 'and' ? [left, terms[at + 1], terms[at + 3]] : [];
+  if (word === 'in') return operandsOfIn(left, terms[at + 1]);
+  if (word === 'is') {
+    const right = terms.slice(at + 1).find((one) => !AFTER_IS.includes(one.word));
+    return TRUTHS.includes(right?.word ?? '') ? [] : [left, right];
+  }
+  if (word !== 'case' || terms[at + 2]?.word !== 'when' || terms[at + 1]?.word === 'when') return [];
+  return terms.filter((_, index) => ['case', 'when'].includes(terms[index - 1]?.word ?? ''));
+}
+
+/** A subquery may have another form only in its own conditions, so the left side has to be a time. */
+function operandsOfIn(left: Term | undefined, right: Term | undefined): readonly (Term | undefined)[] {
+  if (left === undefined || right?.parts[0]?.word !== '(') return [];
+  if (!isSubquery(right)) return [left, ...right.parts.filter(isOperand)];
+  return has(left, [TIME_COLUMN, ...OTHER_FORMS]) ? [left, right] : [];
+}
+
+function isSubquery({ parts }: Term): boolean {
+  return ['select', 'with', 'values'].includes(parts[1]?.word ?? '');
 }
 
 /** As in `(key, time) > ('a', '2027')`. */
-function isRowValue({ parts }: Term): boolean {
-  return parts[0]?.word === '(' && !['select', 'with'].includes(parts[1]?.word ?? '') && parts.some(isComma);
+function isRowValue(term: Term): boolean {
+  return term.parts[0]?.word === '(' && !isSubquery(term) && term.parts.some(isComma);
 }
 
 function isComma({ word }: Term): boolean {

@@ -29,6 +29,16 @@ const CONDITIONS = {
   "time >= '2024-01-01T10:00:00Z'": '10 11',
   "time = '2024-01-01T11:00:00+01:00'": '10',
   "data->>'spaced' > '2024-01-01 09:30:00'": '10 11',
+  "time in ('2024-01-01T09:00:00Z', '2024-01-01T11:00:00.000Z')": '9 11',
+  [`time not in (${TEN})`]: '9 11',
+  [`time in (select ${TEN})`]: '10',
+  'datetime(time) not in (select "end" from e where n > 9)': '9',
+  [`n in (select n from e where time > ${TEN})`]: '11',
+  [`time is ${TEN}`]: '10',
+  [`time is not ${TEN}`]: '9 11',
+  [`time is not distinct from ${TEN}`]: '10',
+  [`(n * (time > ${TEN})) is true`]: '11',
+  [`case time when ${TEN} then 1 when '2024-01-01T09:00Z' then 1 end`]: '9 10',
 };
 
 for (const [condition, hours] of Object.entries(CONDITIONS))
