@@ -74,11 +74,10 @@ export async function memoryBench(options: BenchOptions): Promise<void> {
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
-  const line = process.versions.node.split('.')[0];
-  const title = `## Memory, the start and doing nothing, on Node.js ${line}`;
+  const title = '## Memory, the start and doing nothing';
   const text = [title, showConditions(taken), tableOf(columns)].join('\n\n');
   process.stdout.write(`${text}\n\n${METHOD}\n`);
-  if (options.record) recordSection(`memory-${line}`, text);
+  if (options.record) recordSection('memory', text);
 }
 
 async function startOnce(side: Side | null, folder: string, stayMs = 0): Promise<Pick<Guest, 'cpuMs' | 'rssMib'>> {

@@ -7,6 +7,7 @@ import { THIS_CHECKOUT } from '../support/releases.ts';
 import { conditions, showConditions } from './conditions.ts';
 import type { Costs, Job, Kind } from './operator-state/side.ts';
 import type { BenchOptions } from './options.ts';
+import { recordSection } from './record.ts';
 import { markdownTable } from './spread.ts';
 
 const SIDE = join(import.meta.dirname, 'operator-state/side.js');
@@ -24,7 +25,7 @@ interface Limits {
   readonly cacheBytes?: number;
 }
 
-export async function operatorStateBench({ directory, isQuick, only, baseline }: BenchOptions): Promise<void> {
+export async function operatorStateBench({ directory, isQuick, only, baseline, record }: BenchOptions): Promise<void> {
   const sizes = isQuick ? QUICK : FULL;
   const parts: Readonly<Record<string, (run: Run) => readonly Row[]>> = {
     reads: (run) => restartReads(run, sizes),
@@ -36,16 +37,22 @@ export async function operatorStateBench({ directory, isQuick, only, baseline }:
     'scan-steps': (run) => manyKeys(run, sizes, 'scan-steps'),
     'window-steps': (run) => manyKeys(run, sizes, 'window-steps'),
   };
-  process.stdout.write(`## The state of operators\n\n${showConditions(conditions(directory))}\n\n`);
+  const blocks: string[] = [];
+  const show = (block: string): void => {
+    blocks.push(block);
+    process.stdout.write(`${block}\n\n`);
+  };
+  show(`## The state of operators\n\n${showConditions(conditions(directory))}`);
   for (const [name, part] of Object.entries(parts)) {
     if (only && !only.split('|').includes(name)) continue;
     const folder = mkdtempSync(join(directory, 'threadkeeper-operator-state-'));
     try {
-      process.stdout.write(`${markdownTable([[name, 'result'], ...part(runnerIn(folder))])}\n\n`);
+      show(markdownTable([[name, 'result'], ...part(runnerIn(folder))]));
     } finally {
       rmSync(folder, { recursive: true });
     }
   }
+  if (record) recordSection('operator-state', blocks.join('\n\n'));
 }
 
 function runnerIn(folder: string): Run {

@@ -30,6 +30,8 @@ interface Row extends Ranked {
   readonly storedKey: string;
   /** Read at the end of the row's slice, unless better rows have displaced it by then. */
   entry?: KeyEntry | undefined;
+  /** Of its entry as JSON. */
+  chars?: number;
 }
 
 /** @throws TypeError for options that don't fit; RangeError if `after` is a key without a state */
@@ -59,7 +61,7 @@ export async function sortedStates(
       if (state === undefined && table.all.view?.listsOnlyStates) continue;
       best.offer({ rank: rankOf(state), key: table.outline ? placeOfKey(storedKey).key : storedKey, storedKey });
     }
-    for (const row of best.rows) row.entry ??= entryOf(table.all, records, row);
+    best.readEntries((row) => entryOf(table.all, records, row));
     return count === storedKeys.length && count < SLICE.keys ? null : (storedKeys[count - 1] ?? null);
   };
 
@@ -69,7 +71,7 @@ export async function sortedStates(
     signal?.throwIfAborted();
     after = await table.all.show(null, (records): string | null => readSlice(records, after));
   } while (after !== null);
-  return pageOf(best.rows, request.limit);
+  return best.page();
 }
 
 async function startOf(
@@ -101,24 +103,14 @@ function entryOf(all: KeyStates, records: KeyStore, { key, storedKey }: Row): Ke
   return entry && { ...entry, key };
 }
 
-function pageOf(rows: readonly Row[], limit: number): StatePage {
-  const entries: KeyEntry[] = [];
-  let chars = 0;
-  for (const [at, row] of rows.entries()) {
-    if (row.entry !== undefined) entries.push(row.entry);
-    chars += JSON.stringify(row.entry ?? null).length;
-    if (at + 1 < rows.length && (at + 1 === limit || chars > PAGE_CHARS_MAX))
-      return { entries, next: positionText(row) };
-  }
-  return { entries, next: null };
-}
-
-/** The first rows after a position, in order. One more than the limit shows whether a page follows. */
+/** The first rows after a position, in order, as far as they fit into one response. */
 class BestRows {
-  readonly rows: Row[] = [];
+  readonly #rows: Row[] = [];
   readonly #compare: (a: Ranked, b: Ranked) => number;
   readonly #limit: number;
   readonly #start: Ranked | null;
+  /** The first row that has not fitted. */
+  #beyond: Ranked | undefined;
 
   constructor({ limit, reverse }: StatePageRequest, start: Ranked | null) {
     this.#compare = comparing({ reverse });
@@ -127,16 +119,31 @@ class BestRows {
   }
 
   offer(row: Row): void {
-    const worst = this.rows[this.#limit];
-    if (worst !== undefined && this.#compare(row, worst) > 0) return;
+    if (this.#beyond !== undefined && this.#compare(row, this.#beyond) > 0) return;
     if (this.#start !== null && this.#compare(row, this.#start) <= 0) return;
-    let [low, high] = [0, this.rows.length];
+    let [low, high] = [0, this.#rows.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#compare(this.rows[middle] ?? row, row) < 0) low = middle + 1;
+      if (this.#compare(this.#rows[middle] ?? row, row) < 0) low = middle + 1;
       else high = middle;
     }
-    this.rows.splice(low, 0, row);
-    if (worst !== undefined) this.rows.pop();
+    this.#rows.splice(low, 0, row);
+    if (this.#rows.length > this.#limit) this.#beyond = this.#rows.pop();
+  }
+
+  readEntries(read: (row: Row) => KeyEntry | undefined): void {
+    let chars = 0;
+    const last = this.#rows.findIndex((row) => {
+      row.entry ??= read(row);
+      row.chars ??= JSON.stringify(row.entry ?? null).length;
+      chars += row.chars;
+      return chars > PAGE_CHARS_MAX;
+    });
+    if (last >= 0) this.#beyond = this.#rows.splice(last + 1)[0] ?? this.#beyond;
+  }
+
+  page(): StatePage {
+    const last = this.#beyond && this.#rows.at(-1);
+    return { entries: this.#rows.flatMap(({ entry }) => entry ?? []), next: last ? positionText(last) : null };
   }
 }

@@ -5,6 +5,7 @@ import { connectRuntime } from 'threadkeeper/client';
 import { defineHandler, fields } from 'threadkeeper/plugin';
 import { definePipeline } from 'threadkeeper/streams';
 import { testTopology } from 'threadkeeper/testing';
+import { SORTED_PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { collect } from '../../support/collect.ts';
 import { joinRuntime } from '../../support/join-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -106,14 +107,24 @@ t('numbers sort before strings, keys without the field come last, and ties go by
   await assert.rejects(order({ raw: true }), /neither with raw/);
 });
 
+t('a sorted list is whole if large states end its pages early', async () => {
+  const app = await open('testTopology');
+  const keys = [...Array(40).keys()].map((n) => `k${(n * 7) % 40}`);
+  for (const [n, key] of keys.entries())
+    await app.setState('notes', key, { state: { n, text: 'x'.repeat(n % 3 === 0 ? 200_000 : 1) } });
+  assert.equal(await keysOf(app.states('notes', { orderBy: 'n' })), keys);
+  assert.equal(await keysOf(app.states('notes', { orderBy: 'n', reverse: true })), keys.toReversed());
+});
+
 t('long lists continue over pages, also if the last key of a page changes meanwhile', async () => {
   const app = await open('defineApp');
-  const sales = Array.from({ length: 2500 }, (_, n) => sale(`k${n}`, (n * 7919) % 2500));
+  const length = SORTED_PAGE_KEYS_MAX + 500;
+  const sales = Array.from({ length }, (_, n) => sale(`k${n}`, (n * 7919) % length));
   await app.publish('sales', sales);
   await app.catchUp('shop');
   const cents: unknown[] = [];
   for await (const { key, state } of app.states(shop.kept('cents'), { orderBy: true }))
-    if (cents.push(state) === 1000) await app.setState('shop/cents', key, { state: -1 });
+    if (cents.push(state) === SORTED_PAGE_KEYS_MAX) await app.setState('shop/cents', key, { state: -1 });
   assert.equal(cents, [...sales.keys()]);
 
   const times = Array.from({ length: 7000 }, (_, n) => new Date(n).toISOString());

@@ -13,7 +13,7 @@ import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
 import { ADVANCE_MS_MAX } from '../../../../core/events/reprocess/advance.ts';
 import { TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
-import { PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
+import { PAGE_KEYS_MAX, SORTED_PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
 import {
   flag,
   json,
@@ -221,6 +221,7 @@ const operations = {
     {
       pipeline,
       ...page,
+      limit: number({ min: 1, max: SORTED_PAGE_KEYS_MAX, whole: true, otherwise: 100 }),
       where: maybe(json()),
       raw: maybe(flag(false)),
       query,
@@ -233,6 +234,7 @@ const operations = {
       // It shows the records themselves. An export of a cancelled job that is not swept yet would run it.
       if (query === undefined) await keys.untilSwept(pipeline);
       if (range.orderBy !== undefined) return await keys.sortedStates(pipeline, { ...request, query }, signal);
+      request.limit = Math.min(request.limit, PAGE_KEYS_MAX);
       if (query !== undefined) return await peeksOf(pipeline, host).page(request, query);
       return await keys.tableOf(pipeline).entries(request);
     },

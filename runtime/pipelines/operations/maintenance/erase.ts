@@ -434,7 +434,7 @@ export class Erasure {
         if (!keyFinders.has(change.operator)) removed.add(change.operator);
         if (isShared(change.key) && keysIn(change.value).some((key) => this.#keys.has(key)))
           inUse.set(event.partitionkey, event.id);
-        else inUse.delete(event.partitionkey);
+        else if (inUse.size > 0) inUse.delete(event.partitionkey);
         const key = keyFinders.get(change.operator)?.(change.key) ?? null;
         if (key === null || !this.#keys.has(key)) continue;
         entries.add(event.partitionkey ?? '');

@@ -131,7 +131,8 @@ export class Reprocessing {
       for (const [at, { config }] of parts.entries()) {
         const hasGrown = growths.some(({ topic }) => topic === config.topic);
         const steps = { ...(hasGrown && { growths }), ...(countLate && { countsLate: { after: names.slice(0, at) } }) };
-        all.set(config.storedName, { round, pending, ...steps });
+        const { emptied } = all.get(config.storedName) ?? {};
+        all.set(config.storedName, { round, pending, ...steps, ...(emptied && { emptied }) });
       }
       return withFences(all, json);
     });
@@ -220,7 +221,7 @@ export class Reprocessing {
       for (const { config } of pending) {
         const { name, storedName } = config;
         const store = this.#running.named(name).intake?.store ?? null;
-        const { pending: { from = [] } = {}, ...done } = after.get(storedName) ?? { round: FIRST_ROUND };
+        const { pending: { from = [] } = {}, emptied: _, ...done } = after.get(storedName) ?? { round: FIRST_ROUND };
         await new Reset(config, services).run(from, store);
         // No process runs the pipeline now, so no letter of the new round is among them.
         await closeReadAgain({ config, from, services, close: (restOf) => this.#host.closeLetters(name, restOf) });

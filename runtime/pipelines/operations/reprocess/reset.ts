@@ -6,6 +6,7 @@
  * Bound: `FOUND_MAX` names of records, and those of the pieces of large notes.
  */
 
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type InputPosition, mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
@@ -149,7 +150,7 @@ export class Reset {
   }
 
   async #deleteRecords(store: PipelineStore): Promise<void> {
-    const { topics, seams, draining } = this.#services;
+    const { topics, seams } = this.#services;
     const topic = topics.get(store.topic.name) ?? (await store.topic.own.find());
     if (topic === null) return;
     await store.mirror.settled();
@@ -157,7 +158,7 @@ export class Reset {
     const found = new Map<unknown, Removal>();
     // They go last, so that a reader never finds a note without its pieces.
     const pieces = new Map<unknown, Removal>();
-    for await (const events of topic.propagator.scan(draining)) {
+    for await (const events of this.#sinceEmptied(topic)) {
       for (const event of events) {
         const removal = removalFor(event);
         if (removal === null) continue;
@@ -170,6 +171,17 @@ export class Reset {
     }
     await this.#deleteAll(found, topic, store);
     await this.#deleteAll(pieces, topic, store);
+  }
+
+  /** The last reset has deleted all earlier records. Reading those again would make each reprocess slower, until compaction. */
+  async *#sinceEmptied({ name, propagator }: Topic): AsyncGenerator<readonly CloudEvent[]> {
+    const { rounds, draining } = this.#services;
+    const { emptied } = rounds.stored.get(this.#config.storedName) ?? {};
+    const extent = emptied?.topic === name ? await propagator.bounds?.extent(draining) : undefined;
+    if (extent === undefined || extent.topicId !== emptied?.topicId) return yield* propagator.scan(draining);
+    for (const partition of extent.ends.keys())
+      for await (const { events } of propagator.scanPartition(partition, emptied.offsets[partition] ?? 0, draining))
+        yield events.map(({ event }) => event);
   }
 
   async #deleteAll(found: Map<unknown, Removal>, topic: Topic, { mirror }: PipelineStore): Promise<void> {
