@@ -82,7 +82,7 @@ t('each key has its old or its new value, and the new state outlasts the worker'
     assert.equal(await totalsIn(web, table), [200], 'when the call has resolved');
     assert.equal([...seen.add(200)], [101, 200]);
     assert.is(changed, KEYS.length);
-    assert.match(warnings.join(), 'Keys that you have erased come back');
+    assert.not.match(warnings.join(), 'erase');
   }
 
   // These events come while the backfills run.
@@ -96,7 +96,7 @@ t('each key has its old or its new value, and the new state outlasts the worker'
   await checkAfterMore(web, 600);
   for (const table of TABLES) assert.is(((await second.call('backfill', table)) as BackfillReport).changed, 0);
   const { stdout, stderr } = await runThreadkeeper(['events', 'backfill', 'merging', '--yes', '--pid', `${web.pid}`]);
-  assert.match(stdout + stderr, /Keys that you have erased come back.*backfilled merging: 0 values changed/s);
+  assert.match(stdout + stderr, /backfilled merging: 0 values changed/);
 });
 
 t.run();

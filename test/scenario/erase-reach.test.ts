@@ -3,6 +3,7 @@
 import { type App, type AppOptions, defineApp } from 'threadkeeper';
 import { defineHandler, defineOperator } from 'threadkeeper/plugin';
 import { definePipeline } from 'threadkeeper/streams';
+import { unnotedErasesPath } from '../../core/events/erase/last-erase.ts';
 import { type KafkaSite, openKafkaSite } from '../support/kafka-site.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -120,12 +121,32 @@ for (const [where, p] of Object.entries(STREAMS)) {
     await app.erase('ada');
     await app.publish('visits', visits('ada', 'bob'));
     await app.catchUp('p');
-    for (const again of [() => app.reprocess('p', { from: 'start' }), () => app.backfill('p')]) {
-      await again();
+    for (const again of [
+      () => app.reprocess('p', { from: 'start' }),
+      () => app.reprocess('p', { countLate: true }),
+      () => app.backfill('p'),
+    ]) {
+      assert.not.match((await again()).warnings.join(), /erase/);
       await app.catchUp('p');
       assert.equal([await app.stateOf('p', 'ada'), await app.stateOf('p', 'bob')], [1, 2]);
     }
   });
 }
+
+t('on Kafka, only a topic with events from before the upgrade has erases that a reprocess cannot know', async () => {
+  site = await openKafkaSite(2);
+  await startWithVisits({ ...site.optionsOf('one'), handlers: [STREAMS['in each partition']] });
+  const client = site.server.client();
+  const path = `/app${unnotedErasesPath('p')}`;
+  await client.create(path, Buffer.alloc(0));
+  for (const [atMs, isUnknown] of [
+    [Date.now() - 3_600_000, false],
+    [Date.now(), true],
+  ] as const) {
+    await client.setData(path, Buffer.from(JSON.stringify({ atMs })));
+    for (const { warnings } of [await app.reprocess('p', { dryRun: true }), await app.backfill('p', { dryRun: true })])
+      assert.is(/erased before the upgrade/.test(warnings.join()), isUnknown);
+  }
+});
 
 t.run();

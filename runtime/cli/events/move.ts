@@ -19,8 +19,6 @@ interface MoveFlags extends AskFlags {
   readonly partitions?: number;
 }
 
-const ERASED_ON_KAFKA =
-  'if you erased keys on Kafka, their state stays deleted, but other records that Kafka kept of them are now on this disk: erase again to remove those';
 const SPLIT_HINT =
   'every process reads the state of all operators, until you run "threadkeeper events move --all --split" after the restart';
 const KEEPS_HANDLED =
@@ -126,7 +124,6 @@ function allLines(
     notes.push(`${schemasHere} versions of schemas stay in the ensemble's registry, and still apply`);
   if (direction === 'to')
     notes.push(...topics.filter(({ topic }) => read.includes(topic)).map(roomLine), ...historyLines(topics));
-  else notes.push(ERASED_ON_KAFKA);
   if (direction === 'to' && hasChangeLogs === true) notes.push(SPLIT_HINT);
   const value = JSON.stringify(direction === 'to' ? kafkaPropagator(address) : 'log');
   const names = keys.map((key) => (key === 'propagator' ? '"propagator"' : key)).join(', ') || '"propagator"';
@@ -176,7 +173,7 @@ function reportLines(report: FinishedMove): string[] {
     ...(deletedThere === 0
       ? []
       : [`${deletedThere} events are missing there, because the settings of that topic delete them`]),
-    ...(report.erasedThere === undefined ? [] : [erasedLine(report.erasedThere), ERASED_ON_KAFKA]),
+    ...(report.erasedThere === undefined ? [] : [erasedLine(report.erasedThere)]),
     ...groups.map(({ group, problem }) => {
       return problem === null ? `group ${group} continues there` : `group ${group} is unchanged there: ${problem}`;
     }),

@@ -8,6 +8,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Admin, fetchV17, Producer, RecordsBatch } from '@platformatic/kafka';
+import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
 import { encodeOffset } from '../../../core/events/groups/group-state.ts';
 import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
@@ -16,6 +17,7 @@ import type { CopiedFrom } from '../../../core/events/topics/copied-from.ts';
 import { stateTopicOf } from '../../../core/events/topics/names.ts';
 import { hasCode, isError } from '../../../core/kit/errors.ts';
 import type { FetchResponse } from '../../../plugins/propagators/kafka/client.ts';
+import { readErased } from '../shared/erased-events.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
 import { decompressForeign, FOREIGN_BYTES_MAX } from '../storage/records/batch-compression.ts';
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
@@ -114,7 +116,7 @@ export class KafkaTopic implements MoveSide {
   /** The groups of other programs that read it without the prefix. */
   readonly #plainGroups = new Set<string>();
   readonly #client: KafkaClient;
-  readonly #znodes: EventZnodes;
+  protected readonly znodes: EventZnodes;
   readonly #admin: Admin;
   readonly #wait: CoordinatorWait;
   readonly #makeProducer: () => Producer;
@@ -134,7 +136,7 @@ export class KafkaTopic implements MoveSide {
     const clients = new client.KafkaClients(access, process.cwd(), this.#wait);
     const options = { clientId: 'threadkeeper-move', timeout: TIMEOUT_MS, retries: 3 };
     this.#client = client;
-    this.#znodes = znodes;
+    this.znodes = znodes;
     this.#prefix = prefix;
     this.#address = clients.brokers[0] ?? '';
     this.#admin = clients.admin(options);
@@ -276,7 +278,7 @@ export class KafkaTopic implements MoveSide {
 
   /** What our own pipelines have told Kafka may be older than what they know. What others have set there counts. */
   async groups(): Promise<readonly MovedGroup[]> {
-    const own = await placesInZnodes(this.#znodes, { broker: await this.#broker(), topic: this.topic });
+    const own = await placesInZnodes(this.znodes, { broker: await this.#broker(), topic: this.topic });
     const told = await this.#patiently(() => this.#committed());
     const names = [...new Set([...told.keys(), ...own.keys()])];
     const groups = names.map((group) => {
@@ -307,8 +309,8 @@ export class KafkaTopic implements MoveSide {
     const path = `${brokerGroupsPath(await this.#broker())}/${group}/${this.topic}`;
     for (const { partition, offset, ahead } of role === 'merge' ? [] : moved) {
       // A pipeline that has been here before would take a changed znode for a seek, and clear its waiting events.
-      await this.#znodes.removeTree(`${path}/${partition}`);
-      await this.#znodes.ensure(`${path}/${partition}`, encodeOffset({ offset, ahead, member: '', generation: 0 }));
+      await this.znodes.removeTree(`${path}/${partition}`);
+      await this.znodes.ensure(`${path}/${partition}`, encodeOffset({ offset, ahead, member: '', generation: 0 }));
     }
     const partitionOffsets = moved.map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }));
     const offsets = { groupId: this.#groupThere(group), topics: [{ name: this.topicThere, partitionOffsets }] };
@@ -321,8 +323,8 @@ export class KafkaTopic implements MoveSide {
     const [cluster = ''] = (await this.#broker()).split('/');
     const groupId = this.#groupThere(group);
     const path = this.#client.ownGroupPath(group, { cluster, groupId });
-    if (!(await this.#patiently(() => this.#admin.listGroups())).has(groupId)) await this.#znodes.ensure(path);
-    return (await this.#znodes.read(path)) !== null;
+    if (!(await this.#patiently(() => this.#admin.listGroups())).has(groupId)) await this.znodes.ensure(path);
+    return (await this.znodes.read(path)) !== null;
   }
 
   /** The client's own retries keep asking a broker that is not the coordinator. `act` has to look it up again. */
@@ -418,6 +420,18 @@ export class KafkaTopic implements MoveSide {
 
 /** A topic of Kafka that is copied here. */
 export class KafkaSource extends KafkaTopic {
+  #erased: ReturnType<typeof readErased> | undefined;
+
+  /** Without the events of erased keys, which nothing would hide in the copy. No erase runs beside a move. */
+  override async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
+    const { topic, id: topicId } = this;
+    this.#erased ??= readErased({ topic, topicId }, (path) => this.znodes.read(path));
+    const isErased = await this.#erased;
+    const isKept = ({ record, offset, timeMs }: RecordAtOffset): boolean =>
+      !isErased?.({ event: eventOfRecord(record, { topic, partition, offset, timeMs }), offset }, partition);
+    for await (const records of super.scan(partition, from, end)) yield records.filter(isKept);
+  }
+
   /** For a topic that came from here: the offset after the record that had the last offset below `highWater` here. */
   async placeBehind(partition: number, highWater: number): Promise<number | null> {
     let place: number | null = null;

@@ -9,13 +9,13 @@ import { deadLetterTopicOf, replyTopicOf, stateTopicOf } from '../../../core/eve
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { SplitRequest } from '../../../core/hooks/split-change-log.ts';
 import type { EventLogAccess, HealthReport, StepContext } from '../../../core/hooks/steps.ts';
+import { ErasedEvents } from '../../events/shared/erased-events.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
   type CheckedTopic,
   makeStep,
 } from '../base/config/check-pipelines.ts';
-import { ErasedEvents } from '../base/topics/erased-events.ts';
 import { Topic } from '../base/topics/topic.ts';
 import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { PipelineServices } from './make-pipeline.ts';

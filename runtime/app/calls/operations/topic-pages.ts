@@ -9,12 +9,12 @@ import type { TopicBounds, TopicExtent } from '../../../../core/hooks/merge-acce
 import type { ScannedEvents } from '../../../../core/hooks/steps.ts';
 import { estimatedBytesOf } from '../../../../core/kit/large-bytes.ts';
 import { SchemaCache } from '../../../events/registry/schema-cache.ts';
+import { ERASED_EVENT } from '../../../events/shared/erased-events.ts';
 import { scanPartition, topicBounds } from '../../../events/topics.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { decodedIfPossible } from '../../../pipelines/base/schemas/topic-schema.ts';
-import { ERASED_EVENT } from '../../../pipelines/base/topics/erased-events.ts';
 import type { OperationHost } from './operation.ts';
 
 const PAGE_BYTES_MAX = 1 << 20;

@@ -1,6 +1,7 @@
 /**
  * Before 0.2, an erase left no note. So each definition counts as if one had covered it at its upgrade, and no backfill starts by itself
  * that could bring back such a key (E796). An import left none either, so the note also protects the values of its tables.
+ * Other pipelines on Kafka get it too, because their reprocess cannot skip the events of such keys.
  */
 
 import { erasedMsIn, unnotedErasesPath } from '../../../../core/events/erase/last-erase.ts';
@@ -11,7 +12,8 @@ import type { UpgradeStep } from './step.ts';
 
 export const unnotedErases: UpgradeStep = {
   async convert({ pipelines, znodes, nowMs }) {
-    for (const { config } of pipelines.filter((one) => definedSteps(one.config) !== null)) {
+    for (const { config } of pipelines) {
+      if (definedSteps(config) === null && config.propagator.use !== 'kafka') continue;
       const path = unnotedErasesPath(config.storedName);
       await znodes.ensure(path);
       const found = await znodes.read(path);

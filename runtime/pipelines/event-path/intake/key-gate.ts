@@ -8,8 +8,8 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
+import type { ErasedEvents, IsErased } from '../../../events/shared/erased-events.ts';
 import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
-import type { ErasedEvents, IsErased } from '../../base/topics/erased-events.ts';
 
 interface PartitionEnd {
   readonly end: number;

@@ -4,14 +4,11 @@ import { type AddedPart, hasOwnKeys } from '../../../../core/events/backfill/add
 import { tablesIn } from '../../../../core/events/backfill/branch.ts';
 import { obstacleOfEdits } from '../../../../core/events/backfill/manual-edits.ts';
 import { erasedMsIn, erasedPath, unnotedErasesPath } from '../../../../core/events/erase/last-erase.ts';
-import { firstStoredMs } from '../../../../core/hooks/topic-rewind.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
-import type { Topic } from '../../base/topics/topic.ts';
+import { hasEventsBefore } from '../reprocess/unnoted-erases.ts';
 import type { LiveDefinition } from './live.ts';
 import type { Plan } from './plan.ts';
 
-/** The clocks of two machines may differ. */
-const SKEW_MS = 60_000;
 /** They need only each key's last value. */
 const OF_ROWS = ['groupBy', 'combineLatest', 'keep'];
 
@@ -64,21 +61,11 @@ async function ofErases({ branch, starts }: Plan, { services, config }: LiveDefi
   for (const { topic: name, offsets } of starts) {
     const topic = services.topics.named(name);
     if (topic.propagator.external === undefined && !hasOwnKeys(branch)) continue;
-    const firstMs = Math.min(
-      ...(await Promise.all(offsets.map((offset, at) => storedMsAt(topic, at, offset, signal)))),
-    );
     const causeOf = (erased: string): string =>
       `its backfill could bring back a key that ${erased}, because topic ${name} still has events from before that. Erase such keys again after the backfill`;
-    if (erasedMs !== null && firstMs <= erasedMs + SKEW_MS) return causeOf('you have erased');
-    if (upgradedMs !== null && firstMs <= upgradedMs + SKEW_MS)
+    if (await hasEventsBefore(erasedMs, topic, offsets, signal)) return causeOf('you have erased');
+    if (await hasEventsBefore(upgradedMs, topic, offsets, signal))
       return causeOf('you may have erased before the upgrade');
   }
   return null;
-}
-
-/** Infinity if the partition is empty, and -Infinity if its first record does not say. */
-async function storedMsAt({ propagator }: Topic, partition: number, offset: number, signal: AbortSignal) {
-  for await (const { events } of propagator.scanPartition(partition, offset, signal))
-    if (events[0] !== undefined) return firstStoredMs({ ...events[0], partition }, propagator.rewind) ?? -Infinity;
-  return Infinity;
 }

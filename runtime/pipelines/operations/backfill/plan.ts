@@ -22,6 +22,7 @@ import { oldestMs } from '../../base/topics/oldest-event.ts';
 import type { StoredRound } from '../../lifecycle/rounds.ts';
 import { boundsOf, eventsBetween } from '../../streams/feeders/merge-input.ts';
 import { growthsAfter } from '../reprocess/growths.ts';
+import { unnotedEraseWarnings } from '../reprocess/unnoted-erases.ts';
 import type { LiveDefinition } from './live.ts';
 
 export interface Plan {
@@ -160,7 +161,6 @@ async function inputOf(live: LiveDefinition, name: string, noted: FirstInputs, s
   const ids = idsOf(noted, name);
   const isReplaced = ids.length > 0 && !ids.includes(topicId);
   const { growths = [], warnings = [] } = recipe.isMerged ? {} : await growthsAfter(start, services);
-  const erased = `topic ${name} is on Kafka, where an erase removes no events. Keys that you have erased come back: erase them again`;
   return {
     topic: name,
     topicId,
@@ -171,7 +171,7 @@ async function inputOf(live: LiveDefinition, name: string, noted: FirstInputs, s
     hasGrown: growths.length > 0,
     start,
     offsets: await eventsBetween(bounds, start.offsets, ends, signal),
-    warnings: [...warnings, ...(topic.propagator.external === undefined ? [] : [erased])],
+    warnings: [...warnings, ...(await unnotedEraseWarnings(services, config.storedName, start, signal))],
   };
 }
 

@@ -74,7 +74,7 @@ export function* reprocessWarnings(
   for (const part of [...parts, ...readers].filter(writesRows))
     yield `${handlerIn(part)} runs its statement again for each new result, so that has to be an upsert. Other rows stay`;
   if (parts.some(({ config }) => running.named(config.name).topic.broker !== undefined))
-    yield 'Kafka keeps the events of erased keys, so erase those again. Groups of other programs get the results too, and are not listed';
+    yield 'on Kafka, the groups of other programs get the results too, and are not listed';
 }
 
 function* ownWarnings(running: RunningPipelines, part: CheckedPipeline, handler: string): Generator<string> {

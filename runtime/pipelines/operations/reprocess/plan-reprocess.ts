@@ -25,6 +25,7 @@ import { growthsAfter } from './growths.ts';
 import type { OtherProcesses } from './other-processes.ts';
 import { untilFeedersRest } from './paused-feeders.ts';
 import { accessTo } from './reset.ts';
+import { unnotedEraseWarnings } from './unnoted-erases.ts';
 
 export interface ReprocessPlan {
   readonly parts: readonly CheckedPipeline[];
@@ -71,6 +72,11 @@ export async function planReprocess(
   const downstream = downstreamOf(running, first, seen);
   if (options.downstream === undefined && options.from !== 'end' && !options.dryRun)
     checkNoLaterState(running, pipeline, downstream);
+  const { storedName } = running.configOf(pipeline);
+  const { services } = running;
+  const ofErases = await Promise.all(
+    reads.map(({ position }) => unnotedEraseWarnings(services, storedName, position, services.draining)),
+  );
   return {
     parts,
     from: reads.map(({ position }) => position),
@@ -87,6 +93,7 @@ export async function planReprocess(
         ...(options.from === 'end' ? tables.map(emptiedTableWarning) : []),
         ...unfinished,
         ...warnings,
+        ...ofErases.flat(),
         ...(options.countLate ? [countLateWarning(running, parts)] : []),
         ...reprocessWarnings(running, { first, later }, downstream),
         ...(options.downstream ? laterWarnings(running, skips, downstream) : []),

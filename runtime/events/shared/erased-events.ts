@@ -1,6 +1,6 @@
 /**
- * Hides erased keys in a topic at an external broker, whose records an erase cannot remove: from `read` and `query`, and from a pipeline
- * that reads them again, as in a reprocess or a backfill.
+ * Hides erased keys in a topic at an external broker, whose records an erase cannot remove: from `read` and `query`, from a pipeline
+ * that reads them again, as in a reprocess or a backfill, and from a move.
  *
  *     /threadkeeper/erased/<topic>           how many pages follow. Its version tells readers that one has changed
  *     /threadkeeper/erased/<topic>/<page>    a list of erases: salted hashes of the keys or their prefix, and where the topic ended
@@ -9,14 +9,14 @@
  * the records, and a later erase takes their room.
  */
 
-import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
-import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
-import type { TopicExtent } from '../../../../core/hooks/merge-access.ts';
-import type { Propagator, ScannedEvents } from '../../../../core/hooks/steps.ts';
-import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
-import { jsonIn, updateJson, type Znodes } from '../../../events/shared/znodes.ts';
-import { retry } from '../../../kit/retry.ts';
+import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
+import type { KeySelection } from '../../../core/events/envelope/key-selection.ts';
+import type { TopicExtent } from '../../../core/hooks/merge-access.ts';
+import type { Propagator, ScannedEvents } from '../../../core/hooks/steps.ts';
+import { retry } from '../../kit/retry.ts';
+import { erasedKeyHash } from './erased-key-hash.ts';
+import type { Seams } from './seams.ts';
+import { jsonIn, updateJson, type Znodes } from './znodes.ts';
 
 /** The type of an erase's tombstones. They are not hidden, because they delete the key's row in a reader that the erase left out. */
 export const ERASED_EVENT = 'threadkeeper.erased';
@@ -42,7 +42,7 @@ interface Place {
 export class ErasedEvents {
   readonly #place: Place;
   /** What this process has read of the pages. */
-  #known: { readonly version: number; readonly topicId: string; readonly isErased: IsErased } | null = null;
+  #known: { readonly version: number; readonly topicId: string; readonly isErased: IsErased | null } | null = null;
 
   constructor(place: Place) {
     this.#place = place;
@@ -78,11 +78,9 @@ export class ErasedEvents {
     if (head === null || bounds === undefined) return null;
     const { topicId } = external?.listing?.address() ?? (await bounds.extent(signal));
     if (this.#known?.version === head.version && this.#known.topicId === topicId) return this.#known.isErased;
-    const erases: Erase[] = [];
-    for (let page = 0; page < Number(jsonIn(head.data) ?? 0); page += 1)
-      erases.push(...erasesIn(await this.#readPage(page, signal)).filter((one) => one.topicId === topicId));
-    this.#known = { version: head.version, topicId, isErased: checkOf(erases, topicId) };
-    return this.#known.isErased;
+    const isErased = await readErased({ topic: this.#place.topic, topicId }, (path) => this.#read(path, signal));
+    this.#known = { version: head.version, topicId, isErased };
+    return isErased;
   }
 
   async *skipIn(scan: AsyncIterable<ScannedEvents>, partition: number, signal: AbortSignal) {
@@ -95,7 +93,7 @@ export class ErasedEvents {
   }
 
   #pathOf(page?: number): string {
-    return `${ERASED_PATH}/${this.#place.topic}${page === undefined ? '' : `/${page}`}`;
+    return pathOf(this.#place.topic, page);
   }
 
   #read(path: string, signal: AbortSignal) {
@@ -106,6 +104,23 @@ export class ErasedEvents {
   async #readPage(page: number, signal: AbortSignal): Promise<unknown> {
     return jsonIn((await this.#read(this.#pathOf(page), signal))?.data ?? null);
   }
+}
+
+/** For the erases up to now. Null if none has covered this life of the topic. */
+export async function readErased(
+  { topic, topicId }: { readonly topic: string; readonly topicId: string },
+  read: Znodes['read'],
+): Promise<IsErased | null> {
+  const jsonAt = async (page?: number) => jsonIn((await read(pathOf(topic, page)))?.data ?? null);
+  const pages = Number((await jsonAt()) ?? 0);
+  const erases: Erase[] = [];
+  for (let page = 0; page < pages; page += 1)
+    erases.push(...erasesIn(await jsonAt(page)).filter((one) => one.topicId === topicId));
+  return erases.length === 0 ? null : checkOf(erases, topicId);
+}
+
+function pathOf(topic: string, page?: number): string {
+  return `${ERASED_PATH}/${topic}${page === undefined ? '' : `/${page}`}`;
 }
 
 function checkOf(erases: readonly Erase[], topicId: string): IsErased {

@@ -1,11 +1,11 @@
 import { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
+import { ErasedEvents } from '../../../../runtime/events/shared/erased-events.ts';
 import { SYSTEM_SEAMS } from '../../../../runtime/events/shared/seams.ts';
-import { ErasedEvents } from '../../../../runtime/pipelines/base/topics/erased-events.ts';
 import { MapZnodes } from '../../../../runtime/testing/map-znodes.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
 
-const t = suite('pipelines/erased events');
+const t = suite('events/erased events');
 
 function rig() {
   const log = { topicId: 'first', start: 0, end: 10 };
