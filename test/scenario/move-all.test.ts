@@ -736,13 +736,12 @@ for (const name of ['sums', 'renamed'])
     },
   );
 
-for (const [how, from, to] of [
-  ['cancel', 'log', 'kafka'],
-  ['cancel', 'kafka', 'log'],
-  ['erase', 'kafka', 'log'],
+for (const [from, to] of [
+  ['log', 'kafka'],
+  ['kafka', 'log'],
 ] as const)
-  t(`a move to ${to} is refused until ${how} has taken effect, and later events run whatever their time`, async () => {
-    const drop = (key: string) => (how === 'erase' ? app.erase(key) : app.cancel('counter', { key }));
+  t(`a move to ${to} is refused until cancel has taken effect, and later events run whatever their time`, async () => {
+    const drop = (key: string) => app.cancel('counter', { key });
     const address = [to === 'kafka' ? '--to' : '--from', `kafka://${broker}`];
     await restart(from);
     await count('bob', 1);
@@ -791,8 +790,7 @@ t('a move back accepts what an erase on Kafka took from the old copy, and does n
   await restart('kafka');
   await app.erase('ada');
   await count('bob', 3);
-  for (const _ of ['once', 'repeated'])
-    assert.match(await moveAll('log'), /^orders: 3 events .* erase.*If you erased keys on Kafka/ims);
+  for (const _ of ['once', 'repeated']) await moveAll('log');
   await restart('log');
   await count('bob', 4);
   assert.equal([calls.length, await app.stateOf('counter', 'ada')], [7, undefined]);
@@ -800,6 +798,59 @@ t('a move back accepts what an erase on Kafka took from the old copy, and does n
   const consumer = await app.consumer('orders', { group: 'audit', ack: 'auto' });
   assert.is((await firstValueFrom(consumer.deliveries$)).offset, 3);
   await consumer.close();
+});
+
+t('events that were erased on Kafka stay out of a seek, a reprocess and a move back', async () => {
+  await restart('kafka');
+  await count('ada', 1);
+  await count('bob', 1);
+  await count('ada', 2);
+  await app.erase('ada');
+  const handledAgain = async (again: () => Promise<unknown>): Promise<unknown[]> => {
+    calls = [];
+    await again();
+    await app.catchUp('counter');
+    return calls;
+  };
+  const seek = async (): Promise<void> => {
+    await app.stop();
+    await (await cluster.eventLog()).seek('orders', 'counter', 'start');
+    await restart('kafka');
+  };
+  assert.equal(await handledAgain(seek), ['bob']);
+  assert.equal(await handledAgain(() => app.reprocess('counter')), ['bob']);
+  await moveAll('log');
+  await restart('log');
+  assert.equal(await handledAgain(() => app.reprocess('counter')), ['bob']);
+  assert.match(await events('tail', 'orders', '--from', 'start'), /^0 [^\n]*"bob"\n$/);
+});
+
+t('events that were erased on Kafka before their pipeline read them do not run after a move back', async () => {
+  await restart('kafka');
+  await count('bob', 1);
+  await app.pause('counter');
+  await restart('kafka');
+  await app.publish('orders', [event('ada', 'erased'), event('bob')]);
+  await app.erase('ada');
+  await app.publish('orders', event('ada', 'later'));
+  await moveAll('log');
+  await restart('log');
+  await app.resume('counter');
+  await app.catchUp('counter');
+  assert.equal(calls.sort(), ['bob', 'bob', 'later']);
+});
+
+t('a move back of all topics is refused in a process that does not run their pipelines', async () => {
+  await restart('log', { pipelines: false });
+  assert.match(await events('move', '--all', '--from', `kafka://${broker}`), /^1 .*knows no topic/s);
+  await restart('kafka');
+  await count('ada', 1);
+  await restart('log', { pipelines: false });
+  assert.match(await events('move', '--all', '--from', `kafka://${broker}`), /^1 .*does not run pipeline counter/s);
+  await restart('kafka');
+  await moveAll('log');
+  await restart('log');
+  await count('ada', 2);
 });
 
 t('events that were erased after an earlier copy do not run on the new side', async () => {

@@ -41,7 +41,7 @@ import {
 import { type CopyReport, copyRegistry } from '../../../events/registry/copy-registry.ts';
 import { externalApi } from '../../../events/registry/external-registry.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
-import { absentTopicsOnKafka } from '../catalog/absent-pipelines.ts';
+import { absentTopicsOnKafka, stoppedBeside } from '../catalog/absent-pipelines.ts';
 import { readCatalog } from '../catalog/catalog-znodes.ts';
 import { PROCESSES_PATH } from '../health/process-facts.ts';
 import { sidesOf, type TopicPlaces } from './topic-places.ts';
@@ -202,6 +202,21 @@ class MoveOfAll {
       throw new RangeError(`topic ${opposite} is in a move the other way: finish that, or run events move --abort`);
     if ((await log.znodes.children(PROCESSES_PATH)).length > 0)
       throw new RangeError('other processes run pipelines on this ensemble: stop them first');
+    if (this.#to === 'log') await this.#checkKnowsTopics(moves);
+  }
+
+  /** Kafka also has the topics of other programs, so only the configuration says which are ours. */
+  async #checkKnowsTopics(moves: TopicMoves): Promise<void> {
+    const { log, pipelines } = this.#context;
+    const running = pipelines.config.pipelines.map(({ storedName }) => storedName);
+    const [stopped] = stoppedBeside(running, (await readCatalog(log.znodes)).entries);
+    const remedy = 'start it with the configuration that uses Kafka, and without --no-pipelines';
+    if (stopped !== undefined)
+      throw new RangeError(
+        `this process does not run pipeline ${stopped.name}, whose topics would stay behind: ${remedy}`,
+      );
+    if (sidesOf(pipelines.config).size === 0 && (await this.#topics(moves)).length === 0)
+      throw new RangeError(`this process knows no topic to move from Kafka: ${remedy}`);
   }
 
   /** The values of a merged definition have to meet in one partition. */
