@@ -44,7 +44,7 @@ loading('a step whose create throws', async () => {
 });
 
 loading('a handler that its threads cannot load', async () => {
-  const handler = { use: 'sql', threads: 2, options: { driver: './no-driver.mjs', statement: 'x' } };
+  const handler = { use: 'sql', threads: 2, options: { driver: './no-driver.mjs', statement: 'x', handled: null } };
   const { plugin, hook, message } = await failureOf({ pipelines: [{ ...FLOW, handler }] });
   assert.equal([plugin, hook], ['sql', 'handler sql']);
   assert.match(message, /no-driver\.mjs/);

@@ -51,6 +51,7 @@ async function startApp() {
     connection: database.connection,
     statement: 'INSERT INTO hours VALUES (?, ?, ?) ON CONFLICT (room, start) DO UPDATE SET wh = excluded.wh',
     params: ['data.key', 'data.start', 'data.wh'],
+    handled: null,
   };
   const config = {
     ensemble: { replicas: 1, clientPort: 0 },

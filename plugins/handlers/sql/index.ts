@@ -60,10 +60,10 @@
  * reconnect. That includes an outage behind PgBouncer, and a server that a failover has made read-only. Events also wait for a locked
  * SQLite file. A statement that the database rejects is retried.
  *
- * Without `handled`, an event is written at least once. With it, exactly once: the handler records each event in that table, in the same
- * transaction, and skips events that it finds there. If the table exists, the handler needs only SELECT, INSERT and DELETE on it.
+ * Each event is written exactly once: the handler records it in the table `handled`, in the same transaction, and skips events that it
+ * finds there. If the table exists, the handler needs only SELECT, INSERT and DELETE on it.
  *
- * | situation | with `handled` |
+ * | situation | result |
  * |---|---|
  * | an event is redelivered after a crash or a seek | skipped, if it is among the last 100,000 offsets of its partition |
  * | the topic is created again, moves to Kafka, or is a `memory` topic that restarts | its events count as new, even though their offsets repeat |
@@ -96,6 +96,12 @@ const PLAIN_NAME = /^[A-Za-z_][A-Za-z0-9_]*$/;
 /** How long the start waits for a database that does not respond. */
 const START_MS = 3000;
 
+/** It has no default: we may not add a table to your database unasked, and only you know whether a repeat does harm. */
+const { otherwise: _, ...handledTable } = {
+  ...optional(checked(text(), (table) => (PLAIN_NAME.test(table) ? null : 'a table name of letters, digits and _'))),
+  expected: 'a table name such as handled_events, or null if a repeated statement does no harm',
+};
+
 const options = fields({
   /** A package, or a path relative to the configuration file. */
   driver: text(),
@@ -105,10 +111,8 @@ const options = fields({
   statement: text(),
   /** Parts of the event, such as `data.total`. Objects become JSON, booleans become 0 or 1, and absent parts become null. */
   params: list(text()),
-  /** The table that records handled events. It is created if necessary. */
-  handled: optional(
-    checked(text(), (table) => (PLAIN_NAME.test(table) ? null : 'a table name of letters, digits and _')),
-  ),
+  /** The table that records handled events. It is created if necessary. With `null`, there is none, so an event may be written twice. */
+  handled: handledTable,
 });
 
 export default defineHandler({

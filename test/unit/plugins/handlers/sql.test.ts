@@ -37,7 +37,14 @@ async function open(
 ): Promise<Handler> {
   databases[name] ??= new TableDatabase({ readings: ['id', 'celsius', 'tags', 'ok'] });
   const params = ['id', 'data.celsius', 'data.tags', 'data.ok'];
-  const given = { driver: './driver.mjs', connection: { name }, statement: STATEMENT, params, ...options };
+  const given = {
+    driver: './driver.mjs',
+    connection: { name },
+    statement: STATEMENT,
+    params,
+    handled: null,
+    ...options,
+  };
   return await makeHandler(sql, given, bench);
 }
 
@@ -101,6 +108,10 @@ handler('repeated events are handled once, even after later ones and in another 
   await take(second, [0, 1], 1);
   await take(second, [5, 6]);
   assert.equal(ids('again'), ['0-0', '0-2', '0-5', '1-0', '0-1', '0-3', '0-4', '0-6', '1-1']);
+});
+
+handler('without handled it does not start, because a repeat would be written twice', async () => {
+  await assert.rejects(open('unsaid', { handled: undefined }), /handled.*a table.*or null/);
 });
 
 handler('the table of handled events does not grow beyond the window', async () => {
