@@ -116,6 +116,7 @@ const INT_MAX = 0x7fffffff;
 /** @throws ConfigError that names every option that cannot be used */
 export function resolveOptions(connectString: string, options: ClientOptions): ResolvedOptions {
   checkOptionNames('a client', options, CLIENT_OPTIONS);
+  checkOptionNames('the sasl of a client', options.sasl, ['user', 'password']);
   const { servers, chroot } = parseConnectString(connectString);
   const { attemptTimeoutMs } = options;
   const sessionTimeoutMs = options.sessionTimeoutMs ?? DEFAULTS.sessionTimeoutMs;

@@ -3,7 +3,7 @@
 import { firstValueFrom, isObservable } from 'rxjs';
 import { defineApp, start } from 'threadkeeper';
 import * as recipes from 'threadkeeper/client';
-import { definePlugin, fields, type PluginApp } from 'threadkeeper/plugin';
+import { defineHandler, definePlugin, fields, type PluginApp } from 'threadkeeper/plugin';
 import { definePipeline, type Stream } from 'threadkeeper/streams';
 import { startTestEnsemble, testTopology } from 'threadkeeper/testing';
 import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
@@ -192,6 +192,34 @@ t('an emitted event whose key is beside it fails, and is not stored without that
   const emitting = await testTopology({ pipelines: [{ name: 'keyed', topic: 'keyed', handler: () => ({ events }) }] });
   await assert.rejects(emitting.request('keyed', { type: 'start' }), /events\[0\] has no option "key".*partitionkey/);
   await emitting.close();
+});
+
+t('so is an unknown option inside an option', async () => {
+  const calls = [
+    () => defineApp({ remote: unchecked({ [UNKNOWN]: 'http://worker' }) }),
+    () => ensemble.client({ retry: unchecked({ type: 'forever', [UNKNOWN]: 3 }) }),
+    () => ensemble.client({ sasl: unchecked({ user: 'ada', password: 'secret', [UNKNOWN]: 1 }) }),
+    () => app.reprocess('visits', { from: unchecked({ offset: 0, [UNKNOWN]: 1 }) }),
+  ];
+  for (const one of calls) await assert.rejects((async () => await one())(), new RegExp(UNKNOWN));
+});
+
+t('an event fails if a timer, a znode or a reply in its result has an unknown option', async () => {
+  const more = { [UNKNOWN]: 1 };
+  const results: readonly ((to: string | null) => object)[] = [
+    () => ({ timers: { remind: { afterMs: 1, ...more } } }),
+    () => ({ znodes: [{ type: 'put', path: '/a', data: '', ...more }] }),
+    (to) => ({ replies: [{ to, ...more }] }),
+  ];
+  const use = defineHandler({
+    name: 'nested',
+    state: true,
+    create: () => ({ handle: ({ data }, { replyLater }) => results[Number(data)]?.(replyLater()), onTimer: run }),
+  });
+  const nested = await testTopology({ pipelines: [{ name: 'nested', topic: 'nested', handler: { use } }] });
+  for (const data of results.keys())
+    await assert.rejects(nested.request('nested', { type: 'try', partitionkey: 'a', data }), /no option "notAnOption"/);
+  await nested.close();
 });
 
 t('a refusal suggests the nearest name, and an undefined option is no mistake', async () => {

@@ -26,6 +26,7 @@ import { type CalledDelivery, type RepliedResult, withBatchReplies, withReplies 
 
 const NOTHING: HandlerResult = Object.freeze({});
 const EMITTED_PARTS = ['topic', 'event', 'idFrom'];
+const EFFECT_PARTS = { put: ['type', 'path', 'data'], delete: ['type', 'path'], combine: ['type', 'path', 'fields'] };
 /** The runtime's own znodes: offsets, marks, checkpoints. A handler that wrote there would break their guarantees. */
 const RESERVED = /^\/threadkeeper(\/|$)/;
 
@@ -137,7 +138,7 @@ function withJsonForms(emitted: EmittedEvent): EmittedEvent {
 function effectsIn({ znodes, events }: Readonly<Record<string, unknown>>, origin: CloudEvent | null): HandlerResult {
   if (znodes === undefined && events === undefined) return NOTHING;
   const result: { znodes?: ZnodeEffect[]; events?: EmittedEvent[] } = {};
-  if (znodes !== undefined) result.znodes = listOf(znodes, 'znodes').map(parseEffect);
+  if (znodes !== undefined) result.znodes = listOf(znodes, 'znodes').map(parseOwnEffect);
   if (events === undefined) return result;
   const parsed = listOf(events, 'events').map(parseOwnEvent);
   const copies = clone(parsed);
@@ -157,8 +158,14 @@ function parseOwnEvent(value: unknown, index: number): EmittedEvent {
   return withJsonForms(emitted);
 }
 
-function parseEffect(value: unknown, index: number): ZnodeEffect {
+function parseOwnEffect(value: unknown, index: number): ZnodeEffect {
   const at = `znodes[${index}]`;
+  const effect = parseEffect(value, at);
+  checkOptionNames(at, value, EFFECT_PARTS[effect.type]);
+  return effect;
+}
+
+function parseEffect(value: unknown, at: string): ZnodeEffect {
   const { type, path, data, fields } = recordOf(value, at);
   if (typeof path !== 'string' || path === '/' || validatePath(path) !== null)
     throw new TypeError(`${at}.path: not a valid znode path: ${show(path)}`);

@@ -12,6 +12,7 @@
 import { messageOf } from '../../kit/errors.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
+import { checkOptionNames } from '../../kit/option-names.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
 import type { EntryChanges } from '../entries/entries.ts';
@@ -254,8 +255,12 @@ export function withBatchReplies(
   return all.length === 0 ? result : merged(result, { replies: all });
 }
 
+const REPLY_PARTS = ['to', 'reply', 'error'];
+
 function laterReplies(replies: unknown): Reply[] {
-  return (Array.isArray(replies) ? replies.filter(isLaterReply) : []).map(({ to, reply, error }) => {
+  return (Array.isArray(replies) ? replies.filter(isLaterReply) : []).map((later) => {
+    checkOptionNames('an entry of replies', later, REPLY_PARTS);
+    const { to, reply, error } = later;
     const id = to.slice(ADDRESS.length, ADDRESS.length + ID_MAX);
     if (error === undefined || error === null) return replyOf(id, reply);
     const { reason: given, cause } = propertiesOf(error);

@@ -11,6 +11,7 @@
 
 import { isoTime } from '../../kit/iso-time.ts';
 import { type Dates, losslessJson } from '../../kit/lossless-json.ts';
+import { checkOptionNames } from '../../kit/option-names.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
@@ -133,6 +134,9 @@ export function exportedTimers({ timers, setBy }: KeyRecord): readonly KeyTimer[
   });
 }
 
+const TIMER_OPTIONS = ['afterMs', 'at', 'data'];
+const IMPORTED_TIMER_OPTIONS = [...TIMER_OPTIONS, 'origin'];
+
 /**
  * @param cause  identifies the call
  * @param by  only `setState` may give a timer its `origin`
@@ -161,6 +165,7 @@ export function withChange(
     if (dead.length > 0) dead = without(dead, name);
     if (setting === null) continue;
     const timer = parseTimer(name, setting, nowMs);
+    checkOptionNames('a timer', setting, by === 'setState' ? IMPORTED_TIMER_OPTIONS : TIMER_OPTIONS);
     timers = withTimer(timers, timer);
     // Naming a timer's time again changes nothing, and needs no write.
     if ('at' in setting && includes(record.timers, timer)) continue;

@@ -8,6 +8,7 @@
  */
 
 import { type ConfigProblem, EnsembleError } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { RetryPolicy as Pauses } from '../../../core/kit/retry.ts';
 
 /**
@@ -65,6 +66,7 @@ export function elapsedMsMax(policy: RetryPolicy): number {
 /** What cannot be used in a policy. */
 export function retryProblems(policy: RetryPolicy): readonly ConfigProblem[] {
   const problems: ConfigProblem[] = [];
+  const names = ['type', 'firstDelayMs', 'delayMsMax'];
   const check = (key: string, value: number | undefined, least: number, most: number): void => {
     if (value === undefined || (value >= least && value <= most)) return;
     const expected = `a number from ${least} to ${most}`;
@@ -74,9 +76,11 @@ export function retryProblems(policy: RetryPolicy): readonly ConfigProblem[] {
   check('delayMsMax', policy.delayMsMax, 0, MS_MAX);
   switch (policy.type) {
     case 'boundedExponential':
+      names.push('attemptsMax');
       check('attemptsMax', policy.attemptsMax, 1, MS_MAX);
       break;
     case 'untilElapsed':
+      names.push('elapsedMsMax');
       check('elapsedMsMax', policy.elapsedMsMax ?? Number.NaN, 1, MS_MAX);
       break;
     case 'forever':
@@ -87,5 +91,6 @@ export function retryProblems(policy: RetryPolicy): readonly ConfigProblem[] {
       problems.push({ origin: 'client options', key: 'retry.type', expected, found: String(type) });
     }
   }
+  if (problems.length === 0) checkOptionNames('the retry of a client', policy, names);
   return problems;
 }

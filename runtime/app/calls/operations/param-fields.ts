@@ -43,7 +43,11 @@ export const place: Field<StartPosition> = {
   }),
   read(value, path, issues) {
     if (value === 'start' || value === 'end') return value;
-    if (typeof value === 'object' && value !== null) {
+    if (
+      typeof value === 'object' &&
+      value !== null &&
+      Object.values(value).filter((one) => one !== undefined).length === 1
+    ) {
       if ('offset' in value && isWhole(value.offset)) return { offset: value.offset };
       if ('timeMs' in value && isWhole(value.timeMs)) return { timeMs: value.timeMs };
     }

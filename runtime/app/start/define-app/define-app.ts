@@ -87,6 +87,7 @@ export function defineApp(
   // A mistake in the options must not turn a web process into a second worker.
   if (remote && (typeof remote !== 'object' || 'href' in remote))
     throw new TypeError('defineApp: expected { url, password } as remote');
+  checkOptionNames('the remote of defineApp', remote || undefined, ['url', 'password', 'ca']);
   const isHandler = (one: unknown): boolean =>
     isPlugin(one) || typeof one === 'string' || typeof propertiesOf(one).href === 'string';
   if (!Array.isArray(handlers)) throw new TypeError('defineApp: expected a list as handlers');
