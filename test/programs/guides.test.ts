@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect } from 'node:net';
 import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
@@ -148,6 +148,14 @@ t('docs/generators.md: its inbox outlasts an error of the queue, and acknowledge
   }).finally(() => queue.close().closeAllConnections());
 });
 
+async function isRefused(port: number): Promise<boolean> {
+  const socket = connect(port, '127.0.0.1');
+  return await once(socket, 'connect')
+    .then(() => false)
+    .catch(() => true)
+    .finally(() => socket.destroy());
+}
+
 t('docs/deploying.md: the second server is a guest, and takes over when the first one stops', async () => {
   await inProject(readPage('docs/deploying.md'), async (cwd) => {
     const servers: ThreadkeeperProcess[] = [];
@@ -155,13 +163,22 @@ t('docs/deploying.md: the second server is a guest, and takes over when the firs
       const server = new ThreadkeeperProcess([], { cwd, main: 'server.mjs', env: { PORT: '0', RELEASE: release } });
       servers.push(server);
       const [, port] = await printed(server, /port (\d+)\n/);
-      return { server, greet: async () => await (await fetch(`http://127.0.0.1:${port}`)).text() };
+      return { server, port: Number(port), greet: async () => await (await fetch(`http://127.0.0.1:${port}`)).text() };
     };
     try {
       const old = await deploy('v1');
       const next = await deploy('v2');
       assert.is(await next.greet(), 'hello from v1');
-      assert.is(await old.server.signal('SIGINT'), 0);
+      // A proxy has connected just before the signal. Connections are accepted in order, so the greeting proves that it is.
+      const early = connect(old.port, '127.0.0.1');
+      await once(early, 'connect');
+      const response = text(early).catch(String);
+      await old.greet();
+      const exit = old.server.signal('SIGINT');
+      await eventually(() => isRefused(old.port));
+      early.write('GET / HTTP/1.0\r\n\r\n');
+      assert.match(await response, 'hello from v1');
+      assert.is(await exit, 0);
       assert.is(await next.greet(), 'hello from v2');
       assert.is(await next.server.signal('SIGTERM'), 0);
     } finally {

@@ -1,5 +1,6 @@
 // A web server with a job: curl -X POST localhost:3000/welcome/ada, and then the same without -X POST.
 import { createServer } from 'node:http';
+import { Server } from 'node:net';
 import { defineApp } from 'threadkeeper';
 import { defineJob, runsOf } from 'threadkeeper/workflow';
 
@@ -33,6 +34,9 @@ await app.start({ standby: true });
 server.listen(Number(process.env.PORT ?? 3000), process.env.HOST, () => console.log('listening'));
 
 // First finish the requests, which need the app. Then let its jobs finish.
-for (const signal of ['SIGINT', 'SIGTERM']) {
-  process.on(signal, () => server.close(async () => process.exit((await app.stop()) ? 0 : 1)));
+function stop() {
+  // On Node.js 26, server.close() would also drop a connection whose request has not arrived yet.
+  Server.prototype.close.call(server, async () => process.exit((await app.stop()) ? 0 : 1));
+  setInterval(() => server.closeIdleConnections(), 1000);
 }
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop);
