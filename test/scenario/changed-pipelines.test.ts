@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { type Configuration, NonRetryableError, type PipelineSettings, type Runtime, start } from 'threadkeeper';
 import { defineGenerator, defineHandler } from 'threadkeeper/plugin';
+import { defineWorkflow } from 'threadkeeper/workflow';
 import { CATALOG_PATH } from '../../runtime/app/services/catalog/catalog-znodes.ts';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
@@ -249,6 +250,16 @@ t('operators that would part a handler from its state are refused, and so is the
   await restart(configOf(split));
   const { strict: _, ...byDefault } = configOf(alone);
   await assert.rejects(restart(byDefault), lost);
+});
+
+t('so are operators that would hide the runs of a workflow', async () => {
+  const { configOf, restart, a, topic } = await newLife();
+  const use = defineWorkflow({ name: a, run: (_, { waitFor }) => waitFor('paid') });
+  await restart(configOf([{ name: a, topic, handler: { use } }]));
+  await now().publish(topic, { type: 'order', partitionkey: 'ada' });
+  await now().catchUp(a);
+  const split = [{ name: a, topic, operators: ['dedupe'], handler: { use, order: 'key' } }];
+  await assert.rejects(restart(configOf(split)), /would lose its 1 key with state/);
 });
 
 t('a rename keeps the pause, the checkpoint, and the events between operators and their handler', async () => {
