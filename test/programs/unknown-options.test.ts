@@ -222,6 +222,19 @@ t('an event fails if a timer, a znode or a reply in its result has an unknown op
   await nested.close();
 });
 
+t("so does a value, for such a timer of a stream's process", async () => {
+  const timers = { remind: { afterMs: 1, [UNKNOWN]: 1 } };
+  const stream = definePipeline('reminders', (from) =>
+    from('carts')
+      .process({ handle: () => ({ timers }), onTimer: run })
+      .to('mails'),
+  );
+  const reminders = await testTopology({ handlers: [stream] });
+  await reminders.publish('carts', { type: 'cart', partitionkey: 'ada' });
+  assert.match(JSON.stringify(await reminders.deadLetters('reminders')), /a timer has no option/);
+  await reminders.close();
+});
+
 t('a refusal suggests the nearest name, and an undefined option is no mistake', async () => {
   await assert.rejects(
     app.lock('/report', run, unchecked({ timeout: 0 })),
