@@ -74,6 +74,16 @@ export function findOriginal(key: KeyStarts, start: StartId, sinceMs: number): K
   return isReplaced && known.atMs <= sinceMs ? undefined : known;
 }
 
+/** Whether another start has come between this one and the one that it repeats. @param unhandled  they end with `start` */
+export function repeatsOlderStart(key: KeyStarts, start: StartId, unhandled: readonly StartId[]): boolean {
+  const [known, identity] = [findStart(key, start), identityOf(start)];
+  if (known?.atMs !== undefined) return true;
+  const all = [...(key.starts ?? []).map(([one]) => one), ...unhandled.map(identityOf)];
+  // The list may lack the event of the key's run.
+  const isUnlisted = known !== undefined && findInList(key.starts, identity) === undefined;
+  return all.slice(isUnlisted ? 0 : all.indexOf(identity)).some((one) => one !== identity);
+}
+
 /** The time of a refused request. `result` still finds it, and its caller may try again as if for the first time. */
 export const NEVER_HANDLED_MS = Number.MIN_SAFE_INTEGER;
 

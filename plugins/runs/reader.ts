@@ -27,7 +27,7 @@ import {
 } from './commands.ts';
 import { propertiesOf } from './errors.ts';
 import { identityOf, type StartId, startIdOf } from './ids.ts';
-import { DROP_REASONS, findRefused, findStart, type KeyStarts } from './known-starts.ts';
+import { DROP_REASONS, findRefused, findStart, type KeyStarts, repeatsOlderStart } from './known-starts.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
 import { positionOf } from './position.ts';
 import { rowOf } from './run-row.ts';
@@ -283,7 +283,8 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
   }
   const last = starts.at(-1);
   // A repeat of an older start must not lead back to that start's run. So we pick the run once the repeat is handled.
-  const mayBeRepeat = asked === undefined && last !== undefined && isOlderStart(reader, key, last);
+  const mayBeRepeat =
+    asked === undefined && last !== undefined && repeatsOlderStart(reader.startsOf(key), last, starts);
   if (mayBeRepeat) return stillOpen({ status: 'open', run: 0 });
   const isCarried = last !== undefined && !events.some(({ event }) => event === last);
   const wanted: WantedRun = asked ?? { start: last && startIdOf(last), ...(isCarried && { isCarried }) };
@@ -308,10 +309,6 @@ function awaitOnlyStart({ startOn }: RunReader, query: unknown, event: CloudEven
   const wanted = { start: startIdOf(event) };
   const { value, next } = stillOpen({ status: 'open', run: 0, wanted });
   return { value, next, awaits: wanted };
-}
-
-function isOlderStart(reader: RunReader, key: CurrentKey, start: StartId): boolean {
-  return findStart(reader.startsOf(key), start)?.atMs !== undefined;
 }
 
 function readResultOfStart(

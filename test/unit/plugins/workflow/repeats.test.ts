@@ -337,4 +337,20 @@ t('an invalid id is refused, and nothing is stored', async () => {
   assert.equal(topology.events('work'), []);
 });
 
+for (const handled of [0, 1, 2]) {
+  t(`a repeat does not lead result back behind a later start, with ${handled} starts handled`, async () => {
+    const run = ({ data }: CloudEvent) => topology.clock.wait(MINUTE, new AbortController().signal).then(() => data);
+    await open(defineJob({ name: 'mail', timeoutMs: 5 * MINUTE, run }));
+    for (const [at, id] of ['a', 'b', 'a'].entries()) {
+      if (at === handled) await topology.pause('mail');
+      await runs.start(id, { key, id, ifOpen: 'update' });
+    }
+    const result = runs.result(key);
+    await topology.advance(1);
+    await topology.resume('mail');
+    await topology.advance(3 * MINUTE);
+    assert.is(await result, 'b');
+  });
+}
+
 t.run();
