@@ -9,7 +9,6 @@ import { parentPort } from 'node:worker_threads';
 import zlib from 'node:zlib';
 import { invariant } from '../../../core/kit/assert.ts';
 import { useNativeCrc32 } from '../../../core/kit/crc32.ts';
-import { exposeControl } from '../../kit/bus/control.ts';
 import { marked } from '../../kit/bus/own-messages.ts';
 import { toPlainError } from '../../kit/bus/plain-error.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
@@ -19,7 +18,6 @@ import { serveLink } from '../net/client-carrier.ts';
 import { type ClientPorts, openClientPorts } from '../net/client-ports.ts';
 import { HistoryService } from './history-service.ts';
 import type { LinkService, LinkServiceModule, ServedLink } from './link-service.ts';
-import { replicaControl } from './replica-control.ts';
 import { ReplicaHost, type ReplicaHostOptions } from './replica-host.ts';
 import { ReplicaMeters } from './replica-meters.ts';
 import { replicaOptions, treeOptions } from './replica-options.ts';
@@ -153,7 +151,7 @@ class ReplicaLife {
   async open(): Promise<void> {
     this.#options.inbox.listen((message) => this.#onMessage(message));
     const ports = await this.#ports;
-    this.#takeCalls();
+    await this.#takeCalls();
     const { adminPort, metricsPort } = await this.#admin.open(ports);
     post({ type: 'listening', port: ports.port, securePort: ports.securePort, adminPort, metricsPort });
   }
@@ -218,7 +216,12 @@ class ReplicaLife {
     this.#service.then((service) => service.serve(link)).catch(fail);
   }
 
-  #takeCalls(): void {
+  /** Before it serves: later, an install may have removed comlink, or no file descriptor may be left to read it. */
+  async #takeCalls(): Promise<void> {
+    const [{ exposeControl }, { replicaControl }] = await Promise.all([
+      import('../../kit/bus/control.ts'),
+      import('./replica-control.ts'),
+    ]);
     const { inbox } = this.#options;
     const calls: ReplicaControl = {
       ...replicaControl(this.#host, () => this.#service),

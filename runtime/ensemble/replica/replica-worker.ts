@@ -1,8 +1,9 @@
 /** The supervisor's handle of a thread that runs a replica: messages, control calls, and why it ended. */
 
-import type { Worker } from 'node:worker_threads';
+import type { MessagePort, Worker } from 'node:worker_threads';
 import { hasCode } from '../../../core/kit/errors.ts';
-import { type ControlLink, makeControlPorts, openControl } from '../../kit/bus/control.ts';
+import type { ControlLink } from '../../kit/bus/control.ts';
+import { makeControlPorts } from '../../kit/bus/control-ports.ts';
 import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { fromPlainError } from '../../kit/bus/plain-error.ts';
 import { monotonicMs } from '../../kit/clock.ts';
@@ -19,10 +20,10 @@ interface ReplicaWorkerListener {
 }
 
 export class ReplicaWorker {
-  /** Its calls are rejected once the thread has ended. */
-  readonly control: ControlLink<ReplicaControl>;
   readonly #worker: Worker;
+  readonly #controlPort: MessagePort;
   readonly #startedAtMs = monotonicMs();
+  readonly #control: Promise<ControlLink<ReplicaControl>>;
   #failure: Error | null = null;
   /** Removes all listeners from the thread. */
   readonly #detach: () => void;
@@ -30,17 +31,20 @@ export class ReplicaWorker {
   /** @param worker  a thread that waits for `begin` */
   constructor(worker: Worker, data: Omit<ReplicaThreadData, 'control'>, listener: ReplicaWorkerListener) {
     const { port1, port2 } = makeControlPorts();
-    this.control = openControl(port1);
+    this.#controlPort = port1;
     this.#worker = worker;
     const begin: ToReplicaThread = { type: 'begin', data: { ...data, control: port2 } };
     worker.postMessage(marked(begin), [port2]);
+    // Now, while the thread starts: later, an install may have removed comlink.
+    this.#control = import('../../kit/bus/control.ts').then(({ openControl }) => openControl(port1));
+    this.#control.catch((error: Error) => this.setFailure(error));
     const onMessage = onlyMarked((message: FromReplicaThread) => {
       if (message.type === 'failed') this.setFailure(fromPlainError(message.error));
       else listener.onMessage(message);
     });
     const onError = (error: Error): void => this.setFailure(error);
     const onExit = (): void => {
-      port1.close();
+      this.#controlPort.close();
       listener.onExit();
     };
     worker.on('message', onMessage).on('error', onError).once('exit', onExit);
@@ -48,7 +52,7 @@ export class ReplicaWorker {
     this.#detach = () => {
       disown();
       worker.off('message', onMessage).off('error', onError).off('exit', onExit);
-      port1.close();
+      this.#controlPort.close();
     };
   }
 
@@ -70,6 +74,11 @@ export class ReplicaWorker {
     this.#worker.postMessage(marked(message), 'port' in message ? [message.port] : []);
   }
 
+  /** Its calls are rejected once the thread has ended. */
+  control(): Promise<ControlLink<ReplicaControl>> {
+    return this.#control;
+  }
+
   /** Without warning, like a crash. */
   async terminate(): Promise<void> {
     await this.#worker.terminate();
@@ -87,7 +96,8 @@ export class ReplicaWorker {
     this.#worker.once('exit', onExit);
     const grace = setTimeout(() => void this.terminate(), graceMs);
     try {
-      const parked = this.control.call('park').then(() => this.#worker);
+      const control = await this.control();
+      const parked = control.call('park').then(() => this.#worker);
       const thread = await Promise.race([parked, exited]);
       if (thread !== null) this.#detach();
       return thread;
@@ -104,8 +114,9 @@ export class ReplicaWorker {
   async stop(graceMs: number): Promise<void> {
     const exited = new Promise<void>((resolve) => this.#worker.once('exit', () => resolve()));
     const grace = setTimeout(() => void this.terminate(), graceMs);
+    const control = await this.control();
     // If the thread dies during this call, it has stopped too.
-    this.control.call('stop').catch(() => undefined);
+    control.call('stop').catch(() => undefined);
     await exited;
     clearTimeout(grace);
   }

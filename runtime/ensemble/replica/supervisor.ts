@@ -116,7 +116,7 @@ export class Supervisor {
   async control(id: PeerId): Promise<ControlLink<ReplicaControl>> {
     const { worker } = this.#slot(id);
     if (worker === null) throw new Error(`replica ${id} has no thread at the moment`);
-    return worker.control;
+    return await worker.control();
   }
 
   /** Opens a link to a replica's client endpoint or one of its services. Returns null if its thread is not running. */
@@ -137,7 +137,7 @@ export class Supervisor {
   async cut(one: PeerId, other: PeerId): Promise<void> {
     const ends = [this.#slot(one), this.#slot(other)] as const;
     this.#cuts.set(pairKey(one, other), [one, other]);
-    const calls = ends.map(({ id, worker }) => worker?.control.call('cut', id === one ? other : one));
+    const calls = ends.map(async ({ id, worker }) => (await worker?.control())?.call('cut', id === one ? other : one));
     // One of them may end at this moment, which takes its links down as well.
     await Promise.allSettled(calls);
   }

@@ -3,13 +3,10 @@
  *
  * Two things are added to comlink: errors keep their name, code and fields, and a call to a thread that has died is
  * rejected instead of waiting for ever.
- *
- * Import this file statically. Later, an install may have removed comlink, or no file descriptor may be left to read it.
  */
 
-import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
 import * as comlink from 'comlink';
-import { ownHandle } from '../own-handles.ts';
 import { fromPlainError, type PlainError, toPlainError } from './plain-error.ts';
 
 /** The thread at the other end is gone, or the link was closed: the call may or may not have happened. */
@@ -36,15 +33,6 @@ export interface ControlLink<Api> {
 /** Errors travel as values. Comlink's handler for them drops their fields, and we may not replace it, because the host shares it. */
 type Outcome = { readonly value: unknown } | { readonly error: PlainError };
 type Dispatch = (method: string, parameters: readonly unknown[]) => Promise<Outcome>;
-
-/** As with links (port-link.ts) each end has a message waiting, so that no end goes unnoticed. */
-export function makeControlPorts(): { readonly port1: MessagePort; readonly port2: MessagePort } {
-  const { port1, port2 } = new MessageChannel();
-  // Comlink overlooks what carries no call.
-  port1.postMessage(0);
-  port2.postMessage(0);
-  return { port1: ownHandle(port1), port2: ownHandle(port2) };
-}
 
 /** Lets the other end of the port call these methods. Ends with the port. */
 export function exposeControl(api: object, port: MessagePort): void {

@@ -15,7 +15,7 @@ const MEMORY = 'runtime/ensemble/storage/memory-storage.js';
 const NOT_IN_A_REPLICA =
   /^runtime\/(app|client|events\/pipeline|ensemble\/(security\/(?!auth-policy)|admin\/(commands|http|metrics)|net\/tls))|^core\/(hooks|client|events)|^plugins/;
 
-t('a replica on disk loads at most 157 modules before it serves, one in memory 139', () => {
+t('a replica on disk loads at most 157 modules before it opens its ports, one in memory 139', () => {
   assert.ok(staticModulesOf(...THREAD, FILES).files.length <= 157, `${staticModulesOf(...THREAD, FILES).files.length}`);
   assert.ok(
     staticModulesOf(...THREAD, MEMORY).files.length <= 139,
@@ -34,7 +34,7 @@ t('a replica in memory loads no code for files', () => {
   );
 });
 
-t('a replica loads no packages, and no code of the configuration, clients, pipelines, HTTP and TLS', () => {
+t('until then, a replica loads no packages, and no code of the configuration, clients, pipelines, HTTP and TLS', () => {
   const { files, packages } = staticModulesOf(...THREAD, FILES);
   assert.equal(
     packages.filter((name) => !name.startsWith('node:')),
