@@ -60,12 +60,15 @@ async function write(client: KafkaClient, topic: string, value: string): Promise
   return (await produce(client, topic, { value }))?.errorCode;
 }
 
-async function read(client: KafkaClient, topic: string): Promise<readonly string[]> {
+/** Null if the partition has another leader by now. */
+async function read(client: KafkaClient, topic: string): Promise<readonly string[] | null> {
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1 << 20 }];
   const asked = { maxWaitMs: 100, minBytes: 1, topics: [{ topic, partitions }] };
   const { responses } = await client.ask(apis.fetch, 11, asked);
-  const records = responses[0]?.partitions[0]?.records ?? Buffer.alloc(0);
-  return [...valuesIn(records)];
+  const { errorCode, records } = responses[0]?.partitions[0] ?? {};
+  if (errorCode === KafkaErrorCode.notLeaderOrFollower) return null;
+  assert.is(errorCode, KafkaErrorCode.none);
+  return [...valuesIn(records ?? Buffer.alloc(0))];
 }
 
 function* valuesIn(records: Buffer): Iterable<string> {
@@ -126,7 +129,8 @@ for (const inMemory of [true, false]) {
     await eventually(() => client.socket.closed);
     const other = ensemble.kafka.brokers[leader % 3] ?? '';
     await eventually(async () => (await write(await leaderOf('t', other), 't', 'after')) === KafkaErrorCode.none);
-    assert.equal(await read(await leaderOf('t', other), 't'), ['before', 'after']);
+    // The replica that has restarted may take the partition back at this moment.
+    assert.equal(await eventually(async () => await read(await leaderOf('t', other), 't')), ['before', 'after']);
   });
 }
 
