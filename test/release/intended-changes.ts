@@ -32,6 +32,10 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
       'programs/plugin template: threadkeeper start loads it by the name of its package, and its handler writes what it was sent',
     ],
   },
+  {
+    change: 'A crash or a retry could write an event twice',
+    manual: ['programs/pages: docs/importing.md: its configurations are accepted'],
+  },
   { change: 'such as `addEntryPoint`', types: [/^StateTopic\.(loadOperators|problem): a removed name$/] },
   { change: 'in favour of `checkOptionNames`', types: ['warnOfUnknownOptions in threadkeeper/plugin: a removed name'] },
   { change: '`as` also takes an observable', types: ['PluginApp.members(options).as: a wider output'] },
