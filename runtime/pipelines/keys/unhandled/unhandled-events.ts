@@ -237,7 +237,9 @@ export class UnhandledEvents {
   /** The keys that may have unhandled events, in any partition. It scans anew for each call, and stops at `limit` keys. */
   async keys(prefix: string, limit: number): Promise<readonly string[]> {
     const { intake, signal } = this.#options;
-    const { scheduler, store, subscription, topic } = intake;
+    const { scheduler, store, topic } = intake;
+    // First, so that an event which moves from the topic to the store meanwhile is found twice, and not missed.
+    const positions = topic.propagator.canScanPartition ? await this.#positions() : [];
     const keys = new Set<string>();
     const add = (key: string | null): void => {
       if (key !== null && keys.size < limit && key.startsWith(prefix)) keys.add(key);
@@ -245,11 +247,7 @@ export class UnhandledEvents {
     for (const { delivery } of scheduler.unfinished.all()) add(delivery.key);
     const stored = (records: KeyStore) => records.waitingKeys('ranked', prefix, () => true, limit);
     for (const key of await store.query(() => store.mirror.read(stored))) add(key);
-    if (!topic.propagator.canScanPartition) return [...keys];
-
-    await raceAbort(subscription.joined(), signal);
-    for (let number = 0; number < (topic.propagator.partitionCount() ?? 1); number += 1) {
-      const position = (await subscription.positionOf(number)) ?? NOTHING_SETTLED;
+    for (const [number, position] of positions.entries()) {
       for await (const { events } of topic.propagator.scanPartition(number, position.offset, signal)) {
         for (const { offset, event } of events) if (!isSettled(position, offset)) add(keyOf(event));
         if (keys.size >= limit) return [...keys];
@@ -257,6 +255,13 @@ export class UnhandledEvents {
       }
     }
     return [...keys];
+  }
+
+  async #positions(): Promise<readonly GroupPosition[]> {
+    const { subscription, topic } = this.#options.intake;
+    await raceAbort(subscription.joined(), this.#options.signal);
+    const positionOf = async (_: unknown, number: number) => (await subscription.positionOf(number)) ?? NOTHING_SETTLED;
+    return await Promise.all(Array.from({ length: topic.propagator.partitionCount() ?? 1 }, positionOf));
   }
 
   /** Whether a scan has found an event that is more urgent than this priority, and is still unread. */
