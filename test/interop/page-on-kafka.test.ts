@@ -133,7 +133,11 @@ t('the jobs that wait in a paused queue are listed, and none runs after "Cancel 
   for (const key of keys) await web.call('start', 'mail', null, { key });
   await tab.show('runs?pipeline=mail');
   await tab.button('Cancel run').nth(5).waitFor();
-  await (await tab.dialog('Cancel all that match', 'Cancel 6 runs')).click();
+  // The counts arrive by themselves, and move the buttons.
+  await tab.page.getByRole('link', { name: 'Waiting 6' }).waitFor();
+  const confirm = await tab.dialog('Cancel all that match', 'Cancel 6 runs');
+  assert.match(await tab.page.locator('dialog .consequence').innerText(), 'This covers 6 waiting runs');
+  await confirm.click();
   await see('6 more get their cancels');
   await tab.page.keyboard.press('Escape');
   await tab.button('Resume queue').click();

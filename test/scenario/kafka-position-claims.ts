@@ -81,9 +81,16 @@ export function testPositions(t: ReturnType<typeof suite>, brokers: string): voi
     await app.stop();
   }
 
-  t('a pipeline stays out of the group of a program with the consumer protocol, whether or not it merges', async () => {
+  /** Apache Kafka responds before its broker knows the topic. */
+  async function createCalls(): Promise<void> {
     const topic = `${prefix}calls`;
     await admin.createTopics({ waitForLeaders: false, topics: [{ topic, numPartitions: 2 }] });
+    await eventually(() => admin.fetchTopicOffsets(topic), PATIENCE);
+  }
+
+  t('a pipeline stays out of the group of a program with the consumer protocol, whether or not it merges', async () => {
+    const topic = `${prefix}calls`;
+    await createCalls();
     const { Consumer } = await import('@platformatic/kafka');
     const options = { clientId: 'other', groupId: `${prefix}bill`, bootstrapBrokers: [brokers] };
     const consumer = new Consumer({ ...options, groupProtocol: 'consumer' });
@@ -102,7 +109,7 @@ export function testPositions(t: ReturnType<typeof suite>, brokers: string): voi
   });
 
   t('nor does it overwrite the offsets of a program that is not running', async () => {
-    await admin.createTopics({ waitForLeaders: false, topics: [{ topic: `${prefix}calls`, numPartitions: 2 }] });
+    await createCalls();
     await setOffsets(
       'bill',
       [0, 1].map((partition) => ({ partition, offset: '0' })),
