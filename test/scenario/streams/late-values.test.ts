@@ -1,5 +1,6 @@
 /** A window whose results go only to tables takes a late value for as long as one of them keeps that window. */
 
+import { readStateEvent } from '../../../core/events/operators/state-log.ts';
 import { StateTable } from '../../../core/events/operators/state-table.ts';
 import { definePipeline, type From, type PipelineDefinition } from '../../../plugins/streams/index.ts';
 import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
@@ -252,6 +253,14 @@ t('shuffled values give the tables and histories that sorted ones give', async (
   const sorted = await tablesAfter(values.toSorted((a, b) => String(a.time).localeCompare(String(b.time))));
   assert.not(sorted.includes(undefined));
   assert.equal(await tablesAfter(values), sorted);
+});
+
+t('a thousand windows that close amid events reach their history, and none is stored as waiting', async () => {
+  await run(definePipeline('sums', (from) => sums(from).keep({ historyMs: 60_000 })));
+  const round = (second: number) => Array.from({ length: 1000 }, (_, key) => at(second, `key ${key}`, 1));
+  await topology.publish(numbers, [...round(5), ...round(15), ...round(25)]);
+  const names = topology.events('sums.state').flatMap(({ event }) => readStateEvent(event)?.key.split('\0')[1] ?? []);
+  assert.equal([await history('key 999'), names.filter((name) => name.startsWith('w')).length], [['0: 1', '10: 1'], 0]);
 });
 
 t.run();
