@@ -3,7 +3,7 @@
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { keyText } from '../envelope/kafka-binding.ts';
 import { KeySelection, type SelectedKeys } from '../envelope/key-selection.ts';
-import { isShared, keysIn } from '../operators/shared-entries.ts';
+import { isShared, keysIn, mayBeShared } from '../operators/shared-entries.ts';
 import { readStateEvent } from '../operators/state-log.ts';
 import { eventIn, type RecordOrigin } from '../records/event-reader.ts';
 import type { RecordView } from '../records/record-view.ts';
@@ -24,6 +24,7 @@ import {
   type StoreRecord,
   usualKeyIn,
 } from '../state/record-format.ts';
+import { eventOfStateKey } from '../state/state-keys.ts';
 import { pageRange } from '../store/ordered-store.ts';
 
 export type TopicContent =
@@ -56,12 +57,27 @@ export type RecordSelector = (record: RecordView, isAborted: boolean) => boolean
 /** @param found  gets the keys of the records that it selects */
 export function recordSelector(rule: EraseRule, origin: RecordOrigin, found?: Set<string>): RecordSelector {
   const isErased = eventSelector(rule, found);
-  const keys = new KeySelection(rule);
+  const mayBeErased = keySelector(rule);
   return (record, isAborted) => {
-    if (rule.content.type === 'emptied') return isErased(eventIn(record, origin));
     // Most records need no decoding. One without a key may still have it in its CloudEvent.
-    if (rule.content.type !== 'state' && record.keySize > 0 && !keys.has(keyText(record.key))) return false;
+    if (record.keySize > 0 && !mayBeErased(keyText(record.key), isAborted)) return false;
     return isErased(eventIn(record, origin), isAborted);
+  };
+}
+
+/** Gives false if the key of a record shows that it stays. */
+function keySelector(rule: EraseRule): (topicKey: string, isAborted: boolean) => boolean {
+  const { content } = rule;
+  const erased = new KeySelection(rule);
+  if (content.type === 'emptied') return () => true;
+  if (content.type !== 'state') return (topicKey) => erased.has(topicKey);
+  const entries = new Set(content.entries);
+  return (topicKey, isAborted) => {
+    const event = eventOfStateKey(topicKey);
+    if (event === null || isAborted) return true;
+    const stored = readStoreEvent(event);
+    if (stored === null) return entries.has(topicKey) || mayBeShared(topicKey);
+    return keyOfStored(stored) === null || isOfKeys(stored, erased);
   };
 }
 
@@ -75,7 +91,7 @@ export function eventSelector(
     if (typeof key === 'string' && found && (prefix === undefined || found.size < ERASE_KEYS_MAX)) found.add(key);
     return true;
   };
-  if (content.type === 'emptied') return (event) => removalFor(event) !== null;
+  if (content.type === 'emptied') return ({ partitionkey = '' }) => removalFor(partitionkey) !== null;
   if (content.type === 'events') return ({ partitionkey }) => erased.has(partitionkey) && select(partitionkey);
   if (content.type === 'letters')
     return (event) =>

@@ -26,12 +26,18 @@ export interface SharedValue {
 export type SplitEntry = (name: string, state: StateStore, erased?: ErasedKeys) => void;
 export type ErasedKeys = KeyMatcher;
 
+const SHARED_AS_JSON = JSON.stringify(SHARED).slice(1, -1);
 const NO_KEYS: readonly string[] = [];
 
 /** @param name  with its step's prefix */
 export function isShared(name: string): boolean {
   const end = name.indexOf('\u0000');
   return end >= 0 && name.startsWith(SHARED, end + 1);
+}
+
+/** False only if the entry with this key in the change log is not shared. It saves parsing that key. */
+export function mayBeShared(topicKey: string): boolean {
+  return topicKey.includes(SHARED_AS_JSON);
 }
 
 /** For an entry that `isShared`. Empty if it is deleted. */

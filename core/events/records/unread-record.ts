@@ -6,6 +6,7 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
+import { keyText } from '../envelope/kafka-binding.ts';
 import { eventIn, eventMsIn, type RecordOrigin } from './event-reader.ts';
 import { type BatchBody, type RecordView, recordAt } from './record-view.ts';
 
@@ -33,6 +34,16 @@ export class UnreadRecord {
   /** It is decoded again each time. */
   get event(): CloudEvent {
     return eventIn(recordAt(this.body, this.begin), this.place);
+  }
+
+  /** Of the record. Empty if it has none. */
+  get key(): string {
+    return keyText(recordAt(this.body, this.begin).key);
+  }
+
+  /** A record without a value may still have the data `null`. */
+  get hasData(): boolean {
+    return recordAt(this.body, this.begin).valueSize >= 0 || this.event.data !== undefined;
   }
 
   /** @returns false if it has to be decoded: it may not be ordinary (E641), or only its event can tell its time */

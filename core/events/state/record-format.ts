@@ -34,6 +34,7 @@ const WAITING = 'threadkeeper.waiting';
 const KEY = 'threadkeeper.key';
 const NOTE = 'threadkeeper.note';
 const EVENT_TYPES = { waiting: WAITING, key: KEY, note: NOTE } as const;
+const TYPES_BY_KEY: Readonly<Record<string, string>> = { 'w/': WAITING, 'k/': KEY, 'n/': NOTE };
 const ZERO = 0x30;
 
 /** `as` of a delayed event. Those in the queue of their key are stored with the number of their attempt. */
@@ -258,6 +259,11 @@ function topicKeyOf(record: StoreRecord): string {
   const { partition } = record;
   if (record.type === 'note') return `n/${partition}/${record.name}`;
   return record.type === 'waiting' ? `w/${partition}/${record.id}` : `k/${partition}/${record.key}`;
+}
+
+/** The type of the events with this key. Undefined if those are no records of the store. */
+export function storeTypeOf(topicKey: string): string | undefined {
+  return TYPES_BY_KEY[topicKey.slice(0, 2)];
 }
 
 /** Null for any other event, such as a change of an operator's state. */

@@ -86,7 +86,7 @@ async function hasEvents({ topic }: PositionCheck, signal: AbortSignal): Promise
 
 async function hasState({ findState, seams }: PositionCheck, signal: AbortSignal): Promise<boolean> {
   for await (const events of (await findState())?.propagator.scan(signal) ?? []) {
-    if (events.some((event) => event.data !== undefined && removalFor(event) !== null)) return true;
+    if (events.some((event) => event.data !== undefined && removalFor(event.partitionkey ?? '') !== null)) return true;
     await takeTurn(seams.clock);
   }
   return false;

@@ -30,6 +30,7 @@ import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
 import { tableLeadsIn } from '../../../../core/events/state/kept-values.ts';
+import { eventOfStateKey } from '../../../../core/events/state/state-keys.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
@@ -42,6 +43,7 @@ import { raceAbort } from '../../../kit/race-abort.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
+import { scanKeys } from '../../base/state/scan-keys.ts';
 import { ownTopicPath } from '../../base/topics/own-topic.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { CatalogAccess } from '../../lifecycle/catalog-access.ts';
@@ -426,18 +428,21 @@ export class Erasure {
     if (keyFinders === undefined) return { entries: [], operators: [], inUse: [] };
     const [entries, removed] = [new Set<string>(), new Set<string>()];
     // A key from `keyBy` passes no gate, so it may be in a new shared entry already (E717).
-    const inUse = new Map<string | undefined, string>();
-    for await (const events of services.topics.get(topic)?.propagator.scan(services.closing) ?? []) {
-      for (const event of events) {
-        const change = readStateEvent(event);
+    const inUse = new Map<string, string>();
+    const propagator = services.topics.get(topic)?.propagator;
+    for await (const records of propagator === undefined ? [] : scanKeys(propagator, services.closing)) {
+      for (const record of records) {
+        const { key: topicKey } = record;
+        const head = eventOfStateKey(topicKey);
+        const change = head && readStateEvent(head);
         if (change === null) continue;
         if (!keyFinders.has(change.operator)) removed.add(change.operator);
-        if (isShared(change.key) && keysIn(change.value).some((key) => this.#keys.has(key)))
-          inUse.set(event.partitionkey, event.id);
-        else if (inUse.size > 0) inUse.delete(event.partitionkey);
+        const shared = isShared(change.key) ? record.event : null;
+        if (shared !== null && keysIn(shared.data).some((key) => this.#keys.has(key))) inUse.set(topicKey, shared.id);
+        else if (inUse.size > 0) inUse.delete(topicKey);
         const key = keyFinders.get(change.operator)?.(change.key) ?? null;
         if (key === null || !this.#keys.has(key)) continue;
-        entries.add(event.partitionkey ?? '');
+        entries.add(topicKey);
         this.#found.add(key);
       }
     }

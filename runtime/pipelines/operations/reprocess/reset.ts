@@ -6,11 +6,10 @@
  * Bound: `FOUND_MAX` names of records, and those of the pieces of large notes.
  */
 
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type InputPosition, mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
-import { type Removal, removalFor } from '../../../../core/events/reprocess/discarded-records.ts';
+import { isKeyOfPiece, removalFor } from '../../../../core/events/reprocess/discarded-records.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { TopicBounds } from '../../../../core/hooks/merge-access.ts';
@@ -20,6 +19,7 @@ import { takeTurn } from '../../../kit/take-turn.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
+import { scanKeys } from '../../base/state/scan-keys.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { ROUNDS_PATH, type Rounds, type StoredRound } from '../../lifecycle/rounds.ts';
@@ -150,21 +150,19 @@ export class Reset {
   }
 
   async #deleteRecords(store: PipelineStore): Promise<void> {
-    const { topics, seams } = this.#services;
+    const { topics, seams, draining } = this.#services;
     const topic = topics.get(store.topic.name) ?? (await store.topic.own.find());
     if (topic === null) return;
     await store.mirror.settled();
     await store.mirror.catchUp('takeover');
-    const found = new Map<unknown, Removal>();
+    const found = new Set<string>();
     // They go last, so that a reader never finds a note without its pieces.
-    const pieces = new Map<unknown, Removal>();
-    for await (const events of this.#sinceEmptied(topic)) {
-      for (const event of events) {
-        const removal = removalFor(event);
-        if (removal === null) continue;
-        const live = removal.of === 'pieces' ? pieces : found;
-        if (event.data === undefined) live.delete(event.partitionkey);
-        else live.set(event.partitionkey, removal);
+    const pieces = new Set<string>();
+    for await (const records of scanKeys(topic.propagator, draining, await this.#emptiedOffsets(topic))) {
+      for (const { key, hasData } of records) {
+        const live = isKeyOfPiece(key) ? pieces : found;
+        if (hasData) live.add(key);
+        else live.delete(key);
       }
       if (found.size >= FOUND_MAX) await this.#deleteAll(found, topic, store);
       await takeTurn(seams.clock);
@@ -174,21 +172,18 @@ export class Reset {
   }
 
   /** The last reset has deleted all earlier records. Reading those again would make each reprocess slower, until compaction. */
-  async *#sinceEmptied({ name, propagator }: Topic): AsyncGenerator<readonly CloudEvent[]> {
+  async #emptiedOffsets({ name, propagator }: Topic): Promise<readonly number[]> {
     const { rounds, draining } = this.#services;
     const { emptied } = rounds.stored.get(this.#config.storedName) ?? {};
-    const extent = emptied?.topic === name ? await propagator.bounds?.extent(draining) : undefined;
-    if (extent === undefined || extent.topicId !== emptied?.topicId) return yield* propagator.scan(draining);
-    for (const partition of extent.ends.keys())
-      for await (const { events } of propagator.scanPartition(partition, emptied.offsets[partition] ?? 0, draining))
-        yield events.map(({ event }) => event);
+    if (emptied?.topic !== name) return [];
+    return (await propagator.bounds?.extent(draining))?.topicId === emptied.topicId ? emptied.offsets : [];
   }
 
-  async #deleteAll(found: Map<unknown, Removal>, topic: Topic, { mirror }: PipelineStore): Promise<void> {
-    const removals = [...found.values()];
+  async #deleteAll(found: Set<string>, topic: Topic, { mirror }: PipelineStore): Promise<void> {
+    const keys = [...found];
     found.clear();
-    while (removals.length > 0) {
-      const some = removals.splice(-Math.min(COMMIT_MAX, topic.batchMax));
+    while (keys.length > 0) {
+      const some = keys.splice(-Math.min(COMMIT_MAX, topic.batchMax)).flatMap((key) => removalFor(key) ?? []);
       const records = some.flatMap((one) => (one.of === 'operators' ? [] : one.record));
       const changes = some.flatMap((one) => (one.of === 'operators' ? one.event : []));
       const events = this.#services.topics.completeAll(changes, `/pipelines/${this.#config.storedName}`);

@@ -91,7 +91,7 @@ async function traceIn({ state, seams }: PositionPlace, signal: AbortSignal): Pr
   let [hasRecords, isMerged] = [false, false];
   for await (const events of state.propagator.scan(signal)) {
     for (const event of events) {
-      hasRecords ||= removalFor(event) !== null;
+      hasRecords ||= removalFor(event.partitionkey ?? '') !== null;
       const { partition, operator, key, value } = readStateEvent(event) ?? {};
       if (partition === 0 && operator === STEPS_OPERATOR && key === DEFINITION_ENTRY)
         isMerged = propertiesOf(value).isMerged === true;
