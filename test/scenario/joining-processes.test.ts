@@ -27,6 +27,7 @@ const apps: App[] = [];
 const LARGE = 'x'.repeat(300_000);
 const starts: string[] = [];
 const aborted: string[] = [];
+const lines: string[] = [];
 /** Long jobs wait for it. */
 let opened: Promise<void>;
 let open: () => void;
@@ -81,7 +82,8 @@ function processOf(name: string, { loadsAfter, adminPort }: Joining = {}) {
     pipelines: [{ name: 'work', handler: { stopTimeoutMs: 100 } }],
   };
   const cwd = join(directory.path, `${name}-${round}`);
-  const app = defineApp({ handlers: [job], config: unchecked(config), cwd, log() {} });
+  const log = (level: string, text: string) => void lines.push(`${name} ${level}: ${text}`);
+  const app = defineApp({ handlers: [job], config: unchecked(config), cwd, log });
   apps.push(app);
   return { app, runs: runsOf(app, job) };
 }
@@ -110,6 +112,13 @@ async function joinWhileRunning(keys: readonly string[]) {
   return { a, b };
 }
 
+/** A diff of the whole result would be unreadable. */
+async function expectResult({ runs }: ReturnType<typeof processOf>, key: string, attempt: number): Promise<void> {
+  const result = String(await runs.result(key));
+  const found = `${key} has ${result.length} characters, and begins with "${result.slice(0, 12)}"`;
+  assert.ok(result === `${attempt} ${LARGE}`, [found, ...starts, ...lines].join('\n'));
+}
+
 t.before.each(async () => {
   const [kafkaPort = 0] = await findFreePorts(1);
   const ensemble = { inMemory: true, clientPort: 0, replicas: 1, kafkaPort, kafkaInitialRebalanceDelayMs: 0 };
@@ -117,7 +126,7 @@ t.before.each(async () => {
   brokers = `127.0.0.1:${kafkaPort}`;
   round += 1;
   opened = new Promise((resolve) => (open = resolve));
-  starts.length = aborted.length = 0;
+  starts.length = aborted.length = lines.length = 0;
 });
 
 t.after.each(async () => {
@@ -164,14 +173,14 @@ t('jobs keep running when their partitions move, with their chunks, checkpoints,
   assert.equal(await collect(b.runs.list({ phase: 'waiting' })), []);
   open();
   for (const key of long) {
-    assert.ok((await b.runs.result(key)) === `1 ${LARGE}`);
+    await expectResult(b, key, 1);
     const chunks = await lastValueFrom(b.runs.stream(key).pipe(toArray()));
     assert.equal(
       chunks.flatMap((chunk) => (chunk.type === 'data' ? chunk.data : [])),
       ['before', 'after'],
     );
   }
-  for (const key of failing) assert.ok((await b.runs.result(key)) === `2 ${LARGE}`);
+  for (const key of failing) await expectResult(b, key, 2);
   assert.equal(
     [aborted, starts.filter((one) => one.startsWith('long')).sort()],
     [[], long.map((key) => `${key} in a`).sort()],
