@@ -2,8 +2,11 @@
 
 import { join } from 'node:path';
 import { lastValueFrom, toArray } from 'rxjs';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
+import { readStoreEvent } from '../../core/events/state/record-format.ts';
 import { definePropagator } from '../../core/hooks/define.ts';
+import type { ScannedEvents } from '../../core/hooks/steps.ts';
 import { options } from '../../plugins/propagators/kafka/options.ts';
 import { openKafkaTopic } from '../../plugins/propagators/kafka/topic.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
@@ -39,9 +42,22 @@ interface Joining {
   /** Its state topic cannot be read before this. */
   readonly loadsAfter?: Promise<void>;
   readonly adminPort?: number;
+  /** Its state topic seems to end with the first such record, as it does for a scan that begins in the middle of a transaction. */
+  readonly isLast?: (event: CloudEvent) => boolean;
 }
 
-function processOf(name: string, { loadsAfter, adminPort }: Joining = {}) {
+function cutterFor(isLast: Joining['isLast']) {
+  let end = Infinity;
+  return async function* (chunks: AsyncIterable<ScannedEvents>): AsyncGenerator<ScannedEvents> {
+    for await (const chunk of chunks) {
+      end = Math.min(end, 1 + (chunk.events.find(({ event }) => isLast?.(event))?.offset ?? Infinity));
+      const events = chunk.events.filter(({ offset }) => offset < end);
+      yield { ...chunk, events, next: Math.min(end, chunk.next), end: Math.min(end, chunk.end) };
+    }
+  };
+}
+
+function processOf(name: string, { loadsAfter, adminPort, isLast }: Joining = {}) {
   const job = defineJob({
     name: 'work',
     concurrency: 40,
@@ -72,7 +88,12 @@ function processOf(name: string, { loadsAfter, adminPort }: Joining = {}) {
         await unchecked<Required<typeof context>>(context).brokerGroups(),
       );
       const scanFrom = topic.scanFrom?.bind(topic);
-      topic.scanFrom = async (...all) => await Promise.resolve(loadsAfter).then(() => scanFrom?.(...all) ?? null);
+      const cut = cutterFor(isLast);
+      topic.scanFrom = async (...all) => {
+        await loadsAfter;
+        const chunks = await scanFrom?.(...all);
+        return chunks ? cut(chunks) : null;
+      };
       return topic;
     },
   });
@@ -186,6 +207,25 @@ t('jobs keep running when their partitions move, with their chunks, checkpoints,
     [[], long.map((key) => `${key} in a`).sort()],
   );
   assert.is(starts.filter((one) => one.endsWith('in b')).length, 2);
+});
+
+t("a process that has read only a part of a job's last transaction still gives its large result", async () => {
+  const isLast = (event: CloudEvent): boolean => {
+    const record = readStoreEvent(event);
+    return record?.type === 'key' && record.key.startsWith('long') && record.text?.includes('result/') === true;
+  };
+  const [a, b] = [processOf('a'), processOf('b', { isLast })];
+  await a.app.start();
+  await b.app.start();
+  await eventually(async () => (await workersOf(a)) === 'a,b', PATIENT);
+  const owners = await Promise.all(
+    keysOf('short').map((key) => a.runs.start({}, { key }).then(() => a.runs.result(key))),
+  );
+  const key = keysOf('long')[owners.indexOf('a')] ?? '';
+  open();
+  await a.runs.start({}, { key });
+  await expectResult(a, key, 1);
+  await expectResult(b, key, 1);
 });
 
 t('a cancel and an erase reach a job whose partition has moved', async () => {

@@ -1,6 +1,7 @@
 /** What one transaction will write to the store. Of several records for one key or note, only the last is written. */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { keyOfEntryRecord } from '../../../../core/events/entries/stored-entries.ts';
 import { NEVER, type Note, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { type StoredTask, taskText } from '../../../../core/events/tasks/task-record.ts';
 import type { Emission } from '../../base/topics/topics.ts';
@@ -29,10 +30,22 @@ export class Draft {
     this.nowMs = nowMs;
   }
 
-  /** Returns the records to write, with the notes last. */
+  /**
+   * Returns the records to write. Another process may read only the first of them. So a key's record follows its new entries, and
+   * precedes the removal of old ones: the entries that it names are always there (E173).
+   */
   records(): readonly StoreRecord[] {
-    const tasks = Array.from(this.#newTasks.values(), taskNote);
-    return [...this.#others, ...this.#keys.values(), ...this.#notes.values(), ...tasks];
+    const newEntries = new Map<string, StoreRecord[]>();
+    const notes: StoreRecord[] = [];
+    for (const note of this.#notes.values()) {
+      const key = note.text === null ? null : keyOfEntryRecord(note);
+      if (key === null || !this.#keys.get(key)?.text) notes.push(note);
+      else if (newEntries.has(key)) newEntries.get(key)?.push(note);
+      else newEntries.set(key, [note]);
+    }
+    const records = [...this.#others];
+    for (const [key, record] of this.#keys) records.push(...(newEntries.get(key) ?? []), record);
+    return records.concat(notes, Array.from(this.#newTasks.values(), taskNote));
   }
 
   add(record: StoreRecord): void {
