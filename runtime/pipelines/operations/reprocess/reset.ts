@@ -15,7 +15,7 @@ import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { TopicBounds } from '../../../../core/hooks/merge-access.ts';
 import type { TopicRewind } from '../../../../core/hooks/topic-rewind.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
-import { takeTurn } from '../../../kit/take-turn.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
@@ -180,9 +180,12 @@ export class Reset {
   }
 
   async #deleteAll(found: Set<string>, topic: Topic, { mirror }: PipelineStore): Promise<void> {
+    const { clock } = this.#services.seams;
     const keys = [...found];
     found.clear();
     while (keys.length > 0) {
+      // Records that stay need no commit, which would let the host in.
+      if (isTurnOver(clock)) await takeTurn(clock);
       const some = keys.splice(-Math.min(COMMIT_MAX, topic.batchMax)).flatMap((key) => removalFor(key) ?? []);
       const records = some.flatMap((one) => (one.of === 'operators' ? [] : one.record));
       const changes = some.flatMap((one) => (one.of === 'operators' ? one.event : []));
