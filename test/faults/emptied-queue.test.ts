@@ -50,9 +50,13 @@ t('an erase removes the prefix of an earlier cancel from the topics', async () =
       (name) => name.endsWith('.log') && readFileSync(join(path, name)).includes(prefix),
     );
   try {
-    await runsOf(app, job).start(1, { key: `${prefix}1`, delayMs: 3_600_000 });
-    assert.equal([await runsOf(app, job).cancel({ prefix }), isStored()], [1, true]);
+    const jobs = runsOf(app, job);
+    // So many that the sweep is still open when the erase begins.
+    await Promise.all(Array.from({ length: JOBS }, (_, n) => jobs.start(n, { key: prefix + n, delayMs: 3_600_000 })));
+    assert.equal([await jobs.cancel({ prefix }), isStored()], [JOBS, true]);
     await app.erase({ prefix });
+    // This waits for the sweep, whose last record has the prefix in its name.
+    assert.is(await jobs.remove({ prefix }), 0);
     assert.is(isStored(), false);
   } finally {
     await app.stop();

@@ -193,6 +193,12 @@ export class Erasure {
     return await this.#eraseTopics(await this.#localEnds(), 'count');
   }
 
+  /** The last record of a cancel's sweep has the prefix in its name. If that is to be erased, the record must come before the ends. */
+  async awaitSweeps(): Promise<void> {
+    for (const { runs } of this.#sinks)
+      if (runs?.decisions.isOpen) await this.#wait(runs.decisions.untilSwept((prefix) => this.#keys.has(prefix)));
+  }
+
   /** The gates are closed when it returns, so at a start you can call it before events flow. */
   async run(): Promise<EraseResult> {
     try {

@@ -393,6 +393,7 @@ export class Maintenance {
       await this.#recalling;
       const unfinished = local.readIntent();
       if (unfinished !== null) await new Erasure({ ...place, intent: unfinished }).run().catch(explainFullDisk);
+      await erasure.awaitSweeps();
       return await erasure.run().catch(explainFullDisk);
     });
   }

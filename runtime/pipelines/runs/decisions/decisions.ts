@@ -205,11 +205,13 @@ export class Decisions implements CommitPart {
   /**
    * For a call that works on the records themselves: waits for the sweeps of the cancels that may have resolved. It gives up if the
    * pipeline is paused or closes.
+   * @param matches  selects the cancels by their prefixes. Default: all
    */
-  async untilSwept(): Promise<void> {
+  async untilSwept(matches: (prefix: string) => boolean = () => true): Promise<void> {
     const { intake, isPausedOrErasing, signal } = this.#options;
     await intake.store.query(() => this.#renewSweeps());
-    for (const id of [...this.#sweeps.keys()]) {
+    for (const [id, { decision }] of [...this.#sweeps]) {
+      if (!matches(decision.prefix)) continue;
       // After a restart, it takes a moment to find out again that a cancel is in force.
       const givesUp = (): boolean => signal.aborted || isPausedOrErasing() || intake.scheduler.counts.parked > 0;
       while (this.#sweeps.get(id)?.isHousekeeping && !givesUp()) await this.#hurry(this.#sweeps.get(id), givesUp);
