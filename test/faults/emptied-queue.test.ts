@@ -40,28 +40,57 @@ t('after a kill right after the decision, and a rename, only the spared job and 
   }
 });
 
-t('an erase removes the prefix of an earlier cancel from the topics', async () => {
+const PREFIX = 'lovelace/';
+
+/** An app with so many delayed jobs that the sweep of their cancel is still open when an erase begins. */
+async function withQueue(use: (queue: ReturnType<typeof queueIn>) => Promise<void>): Promise<void> {
   const { path, remove } = makeTemporaryDirectory('emptied-queue');
-  const job = defineJob({ name: 'resize', run() {} });
-  const app = defineApp({ handlers: [job], config: { ensemble: { dataDir: path } }, signals: false, log() {} });
-  const prefix = 'lovelace/';
-  const isStored = (): boolean =>
-    readdirSync(path, { recursive: true, encoding: 'utf8' }).some(
-      (name) => name.endsWith('.log') && readFileSync(join(path, name)).includes(prefix),
-    );
+  const queue = queueIn(path);
   try {
-    const jobs = runsOf(app, job);
-    // So many that the sweep is still open when the erase begins.
-    await Promise.all(Array.from({ length: JOBS }, (_, n) => jobs.start(n, { key: prefix + n, delayMs: 3_600_000 })));
-    assert.equal([await jobs.cancel({ prefix }), isStored()], [JOBS, true]);
-    await app.erase({ prefix });
-    // This waits for the sweep, whose last record has the prefix in its name.
-    assert.is(await jobs.remove({ prefix }), 0);
-    assert.is(isStored(), false);
+    const start = (n: number) => queue.jobs.start(n, { key: PREFIX + n, delayMs: 3_600_000 });
+    await Promise.all(Array.from({ length: JOBS }, (_, n) => start(n)));
+    await use(queue);
   } finally {
-    await app.stop();
+    await queue.app.stop();
     remove();
   }
-});
+}
+
+function queueIn(path: string) {
+  const job = defineJob({ name: 'resize', run() {} });
+  const app = defineApp({ handlers: [job], config: { ensemble: { dataDir: path } }, signals: false, log() {} });
+  const isStored = (): boolean =>
+    readdirSync(path, { recursive: true, encoding: 'utf8' }).some(
+      (name) => name.endsWith('.log') && readFileSync(join(path, name)).includes(PREFIX),
+    );
+  return { app, jobs: runsOf(app, job), isStored };
+}
+
+t('an erase removes the prefix of an earlier cancel from the topics', () =>
+  withQueue(async ({ app, jobs, isStored }) => {
+    assert.equal([await jobs.cancel({ prefix: PREFIX }), isStored()], [JOBS, true]);
+    await app.erase({ prefix: PREFIX });
+    // This waits for the sweep, whose last record has the prefix in its name.
+    assert.is(await jobs.remove({ prefix: PREFIX }), 0);
+    assert.is(isStored(), false);
+  }),
+);
+
+t('while a pause holds up the sweep, an erase of its prefix is refused, and other keys can be erased', () =>
+  withQueue(async ({ app, jobs, isStored }) => {
+    await app.catchUp('resize');
+    await app.pause('resize');
+    assert.is(await jobs.cancel({ prefix: PREFIX }), JOBS);
+    for (const keys of [{ prefix: PREFIX }, [PREFIX]]) {
+      const refusal = await app.erase(keys).catch((error: unknown) => error);
+      assert.match(String(refusal), /pipeline resize has not finished the cancel or retry of a selection/);
+    }
+    await app.erase({ prefix: 'babbage/' });
+    await app.resume('resize');
+    await app.erase({ prefix: PREFIX });
+    assert.is(await jobs.remove({ prefix: PREFIX }), 0);
+    assert.is(isStored(), false);
+  }),
+);
 
 t.run();

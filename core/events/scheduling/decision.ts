@@ -63,7 +63,10 @@ export function withCommand(
   return command === null ? events : [...earlier, command, ...events.filter((one) => isAfter(decision, one))];
 }
 
-/** Why a topic can neither grow nor move during a decision: its offsets would no longer tell earlier runs from later ones. */
+/**
+ * During a decision, a topic can neither grow nor move: its offsets would no longer tell earlier runs from later ones. Nor can the
+ * decision's prefix be erased.
+ */
 export function unfinishedText(pipeline: string): string {
   return `pipeline ${pipeline} has not finished the cancel or retry of a selection. Let it run until it has, and try again`;
 }

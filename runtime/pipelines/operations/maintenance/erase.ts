@@ -29,6 +29,7 @@ import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
+import { unfinishedText } from '../../../../core/events/scheduling/decision.ts';
 import { tableLeadsIn } from '../../../../core/events/state/kept-values.ts';
 import { eventOfStateKey } from '../../../../core/events/state/state-keys.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
@@ -193,10 +194,18 @@ export class Erasure {
     return await this.#eraseTopics(await this.#localEnds(), 'count');
   }
 
-  /** The last record of a cancel's sweep has the prefix in its name. If that is to be erased, the record must come before the ends. */
+  /**
+   * The note of a selection has its prefix in its name, so rewriting the topic may remove it. The decision has to end first. Otherwise a
+   * rebuilt store would lack it, and its tombstone would bring the prefix back.
+   * @throws RangeError if it cannot end now
+   */
   async awaitSweeps(): Promise<void> {
-    for (const { runs } of this.#sinks)
-      if (runs?.decisions.isOpen) await this.#wait(runs.decisions.untilSwept((prefix) => this.#keys.has(prefix)));
+    for (const { name, stages } of this.#pipelines) {
+      const { runs, intake } = stages.sink?.sink ?? {};
+      if (!runs || intake?.store.kind !== 'durable' || intake.store.topic.isExternal) continue;
+      const hasEnded = await this.#wait(runs.decisions.untilSwept(({ decision }) => this.#keys.has(decision.prefix)));
+      if (!hasEnded) throw new RangeError(unfinishedText(name));
+    }
   }
 
   /** The gates are closed when it returns, so at a start you can call it before events flow. */

@@ -203,19 +203,19 @@ export class Decisions implements CommitPart {
   }
 
   /**
-   * For a call that works on the records themselves: waits for the sweeps of the cancels that may have resolved. It gives up if the
-   * pipeline is paused or closes.
-   * @param matches  selects the cancels by their prefixes. Default: all
+   * For a call that works on the records themselves: waits for the sweeps. It gives up if the pipeline is paused, has parked keys, or
+   * closes.
+   * @param matches  Default: the cancels that may have resolved
+   * @returns whether they have all ended
    */
-  async untilSwept(matches: (prefix: string) => boolean = () => true): Promise<void> {
+  async untilSwept(matches = (sweep: Sweep): boolean => sweep.isHousekeeping): Promise<boolean> {
     const { intake, isPausedOrErasing, signal } = this.#options;
     await intake.store.query(() => this.#renewSweeps());
-    for (const [id, { decision }] of [...this.#sweeps]) {
-      if (!matches(decision.prefix)) continue;
-      // After a restart, it takes a moment to find out again that a cancel is in force.
-      const givesUp = (): boolean => signal.aborted || isPausedOrErasing() || intake.scheduler.counts.parked > 0;
-      while (this.#sweeps.get(id)?.isHousekeeping && !givesUp()) await this.#hurry(this.#sweeps.get(id), givesUp);
-    }
+    const ids = [...this.#sweeps].flatMap(([id, sweep]) => (matches(sweep) ? id : []));
+    const givesUp = (): boolean => signal.aborted || isPausedOrErasing() || intake.scheduler.counts.parked > 0;
+    // A new assignment replaces a sweep with another of the same id.
+    for (const id of ids) while (this.#sweeps.has(id) && !givesUp()) await this.#hurry(this.#sweeps.get(id), givesUp);
+    return !ids.some((id) => this.#sweeps.has(id));
   }
 
   /** Somebody is about to read the key's record, so its cancel goes first. */
