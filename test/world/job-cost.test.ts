@@ -87,6 +87,40 @@ t('among 30 types that keep their thread busy, a short job takes at most 1.5 rec
   assert.ok(records >= 1 && records <= 1.5, `${records} records`);
 });
 
+/** Stores starts while no worker runs, and then starts one. */
+async function afterDowntime(thread: Thread, clock: WorldClock, priorities: readonly (number | undefined)[]) {
+  const { threadkeeper, workflow } = libraryOf(thread);
+  const order: number[] = [];
+  const run = ({ data }: { data?: unknown }): void => {
+    clock.nowMs += 0.1;
+    order.push((data as JobData).number);
+  };
+  const job = workflow.defineJob({ name: 'mail', run });
+  const caller = threadkeeper.defineApp({ handlers: [], signals: false, log() {} });
+  const start = (priority: number | undefined, number: number) =>
+    workflow.runsOf(caller, job).start({ to: 'ada@example.com', number }, { priority });
+  await Promise.all(priorities.map(start));
+  await caller.stop();
+  const worker = threadkeeper.defineApp({ handlers: [job], signals: false });
+  await worker.start();
+  await thread.sleep(10_000);
+  assert.is((await workflow.runsOf(worker, job).counts()).done, priorities.length);
+  return { order, records: writtenOn(thread).records / priorities.length };
+}
+
+const BACKLOG = Array<undefined>(6000).fill(undefined);
+
+t("a job from the backlog of a worker's downtime takes at most two records", async () => {
+  const { records } = await simulate((thread, clock) => afterDowntime(thread, clock, BACKLOG));
+  assert.ok(records >= 1 && records <= 2, `${records} records`);
+});
+
+t('an urgent job at the end of such a backlog overtakes most of it', async () => {
+  const { order } = await simulate((thread, clock) => afterDowntime(thread, clock, [...BACKLOG, 1]));
+  const place = order.indexOf(BACKLOG.length);
+  assert.ok(place >= 0 && place < BACKLOG.length / 2, `${place} jobs ran before it`);
+});
+
 t('a flood of short jobs does not keep the starts of a slow type unstored', async () => {
   const seen = await simulate(async (thread, clock) => {
     const { app, queues } = await queuesOf(thread, [() => thread.sleep(60_000), shortJob(clock)]);

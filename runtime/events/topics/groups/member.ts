@@ -180,9 +180,11 @@ export class LogMember extends GroupMember<PartitionCursor> implements NotingSub
   }
 
   mayHavePriority(): boolean {
-    for (const { partition, tracker } of this.cursors.values())
-      if (partition.mayHavePriority(tracker.offsets.next)) return true;
-    return false;
+    let mayHave = false;
+    // Each partition is asked, so that their searches begin together.
+    for (const { priorities, tracker } of this.cursors.values())
+      if (priorities.mayHavePriority(tracker.offsets.next)) mayHave = true;
+    return mayHave;
   }
 
   /** Waits for a seek, because a reader takes null to mean that nothing is unread. */
