@@ -68,7 +68,7 @@ export function withCommand(
  * decision's prefix be erased.
  */
 export function unfinishedText(pipeline: string): string {
-  return `pipeline ${pipeline} has not finished the cancel or retry of a selection. Let it run until it has, and try again`;
+  return `pipeline ${pipeline} has not finished the cancel or retry of a selection. Resume it if it is paused, release any parked keys, and try again once it has finished`;
 }
 
 /** Keeps the notes of the open decisions by name, while you read a state topic. */
