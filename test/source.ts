@@ -13,7 +13,7 @@ const ROOT = new URL('..', import.meta.url).href;
 const DIST = `${ROOT}dist/`;
 const { exports, imports } = JSON.parse(readFileSync(new URL('package.json', ROOT), 'utf8'));
 
-const resolve: nodeModule.ResolveHook = (specifier, context, next) => {
+const resolve: nodeModule.ResolveHookSync = (specifier, context, next) => {
   const entryPoint = (imports[specifier] ?? exports[specifier.replace(/^threadkeeper/, '.')])?.[
     'threadkeeper-unpacked'
   ];
@@ -24,7 +24,7 @@ const resolve: nodeModule.ResolveHook = (specifier, context, next) => {
 };
 
 /** A module finds other files from its location in `dist`, so `import.meta` names that location. */
-const load: nodeModule.LoadHook = (url, context, next) => {
+const load: nodeModule.LoadHookSync = (url, context, next) => {
   if (!url.startsWith(ROOT) || !url.endsWith('.ts')) return next(url, context);
   const compiled = url.replace(ROOT, DIST).replace(/\.ts$/, '.js');
   const filename = fileURLToPath(compiled);

@@ -82,7 +82,7 @@ export async function bundleReplica(): Promise<void> {
     bundle: true,
     format: 'cjs',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     packages: 'external',
     // No `keepNames`: it would define a property on every closure that a write makes.
     plugins: [ownUrls],

@@ -15,7 +15,7 @@ interface Handle {
   ref(): unknown;
   unref(): unknown;
   /** The server that has accepted a connection. */
-  readonly server?: Handle;
+  readonly server?: Handle | null;
   /** Marks it as ours, with all timers that have one of these delays. */
   readonly [OWN]?: readonly number[];
 }

@@ -1,13 +1,13 @@
 /** Starts our worker threads. Only the pool of handlers has others, which Piscina starts. */
 
-import { type TransferListItem, Worker } from 'node:worker_threads';
+import { type Transferable, Worker } from 'node:worker_threads';
 import { keepOutputFlowing } from './logger.ts';
 
 interface ThreadOptions {
   /** For debuggers and profiles. */
   readonly name: string;
   readonly workerData: unknown;
-  readonly transferList?: readonly TransferListItem[];
+  readonly transferList?: readonly Transferable[];
   /** The size of V8's young generation. */
   readonly youngMiB?: number;
   /**

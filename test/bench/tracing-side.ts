@@ -1,7 +1,7 @@
 /** A process of the `tracing` benchmark: `tracing-side.js WATCHER WARM_UP_SECONDS SECONDS` runs instant jobs, and prints their cost. */
 
 import { context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
-import { BasicTracerProvider, BatchSpanProcessor, type SpanExporter } from '@opentelemetry/sdk-trace-base';
+import { BatchSpanProcessor, type SpanExporter, TracerProvider } from '@opentelemetry/sdk-trace';
 import type { Plugin } from '../../core/hooks/index.ts';
 import opentelemetry from '../../plugins/opentelemetry.ts';
 import { contextManager } from '../../plugins/opentelemetry-context.ts';
@@ -40,7 +40,7 @@ function startSdk(): void {
     async shutdown() {},
   };
   context.setGlobalContextManager(contextManager(ROOT_CONTEXT));
-  trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new BatchSpanProcessor(exporter)] }));
+  trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new BatchSpanProcessor({ exporter })] }));
 }
 
 async function measure(way: Watcher): Promise<Cost> {

@@ -21,7 +21,7 @@ let running: ThreadkeeperProcess | null = null;
 function digestOfData(): string {
   const hash = createHash('sha256');
   for (const file of readdirSync(join(cwd, 'data'), { recursive: true, withFileTypes: true }))
-    if (file.isFile()) hash.update(file.name).update(readFileSync(join(file.parentPath ?? file.path, file.name)));
+    if (file.isFile()) hash.update(file.name).update(readFileSync(join(file.parentPath, file.name)));
   return hash.digest('hex');
 }
 

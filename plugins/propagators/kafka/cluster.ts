@@ -338,7 +338,7 @@ export class KafkaCluster {
   }
 
   /** A group that does not exist has no members. */
-  async describeGroup(groupId: string) {
+  async describeGroup(groupId: string): Promise<DescribedGroup> {
     const coordinator = await this.groupCoordinatorOf(groupId);
     const request: describeGroupsV5.DescribeGroupsRequest = [[groupId], false];
     const { groups } = await this.call<typeof request, describeGroupsV5.DescribeGroupsResponse>(
@@ -454,6 +454,12 @@ export class KafkaCluster {
     this.forgetLeaders();
     await Promise.all([this.#link.release(), ...this.#others.map((other) => other.close())]);
   }
+}
+
+interface DescribedGroup {
+  readonly coordinator: number;
+  readonly state: string | undefined;
+  readonly members: describeGroupsV5.DescribeGroupsResponse['groups'][number]['members'];
 }
 
 interface RetryOptions {

@@ -42,7 +42,7 @@ export async function commitOffsets(
     }),
   }));
   const { groupId, generationId, memberId } = consumer;
-  const request: offsetCommitV9.OffsetCommitRequest = [groupId, generationId, memberId, null, topics];
+  const request: offsetCommitV9.OffsetCommitRequest = [groupId, generationId, memberId ?? '', null, topics];
   await callBroker(consumer, 'OffsetCommit', coordinator, request);
 }
 

@@ -3,7 +3,7 @@
  * any. The code behind it is loaded when it is needed, so that replicas start faster.
  */
 
-import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
+import { type ELDHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
 import type { Clock } from '../../../core/ensemble/server/replica-options.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -34,7 +34,7 @@ export class ReplicaAdmin {
   readonly #options: ReplicaAdminOptions;
   readonly #servers: HttpServer[] = [];
   #ports: ListeningPorts;
-  #ticks: IntervalHistogram | null = null;
+  #ticks: ELDHistogram | null = null;
   #delays: LoopDelays | null = null;
   #reports: MainReports | null = null;
 

@@ -89,7 +89,7 @@ function endpointOf(port: MessagePort): comlink.Endpoint {
   const messages = new EventTarget();
   port.on('message', (data: unknown) => messages.dispatchEvent(Object.assign(new Event('message'), { data })));
   return {
-    postMessage: (message: unknown, transfer) => port.postMessage(message, transfer),
+    postMessage: (message: unknown, transfer) => port.postMessage(message, transfer ?? []),
     addEventListener: (type, listener) => messages.addEventListener(type, listener),
     removeEventListener: (type, listener) => messages.removeEventListener(type, listener),
   };

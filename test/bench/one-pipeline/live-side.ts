@@ -18,9 +18,9 @@ const { definePipeline } = await importEntry<typeof import('threadkeeper/streams
 
 let posted = 0;
 const { postMessage } = MessagePort.prototype;
-MessagePort.prototype.postMessage = function (this: MessagePort, ...args: Parameters<typeof postMessage>) {
+MessagePort.prototype.postMessage = function (this: MessagePort, ...args: unknown[]) {
   posted += 1;
-  postMessage.apply(this, args);
+  Reflect.apply(postMessage, this, args);
 };
 
 const counts = definePipeline('counts', (from) => {

@@ -192,7 +192,10 @@ class TrialThread {
       if (message.type === 'lines') message.lines.forEach(writerOf(log));
     });
     const signal = AbortSignal.timeout(LOAD_TIMEOUT_MS);
-    return await this.#pool.run({ origin, port, release: RELEASE }, { name: 'tryLoad', transferList: [port], signal });
+    return await this.#pool.run(
+      { origin, port, release: RELEASE },
+      { name: 'tryLoad', transferList: moving(port), signal },
+    );
   }
 }
 
@@ -241,7 +244,7 @@ class PoolThread implements HandlerThread {
     parts.pool
       .run(
         { origin, port, release: RELEASE, memory: table.memory },
-        { transferList: [port], signal: this.#task.signal },
+        { transferList: moving(port), signal: this.#task.signal },
       )
       .catch((error: unknown) => this.#onEnd(error));
   }
@@ -394,4 +397,9 @@ function describe(error: unknown, { memoryMiB }: HandlerOrigin): string {
     return `used more than ${memoryMiB} MiB; its thread was ended`;
   const [, exitCode] = /^worker exited with code: (-?\d+)$/.exec(error.message) ?? [];
   return exitCode === undefined ? error.message : `ended its own thread with exit code ${exitCode}`;
+}
+
+/** Piscina infers this type from the wrong overload of `postMessage`. It takes a list. */
+function moving(port: MessagePort): object {
+  return [port];
 }

@@ -41,7 +41,7 @@ export function installHooks(given: HookData): void {
   const canRunHere = !needsLoad || supportsSyncLoad(process.versions.node);
   if (canRunHere && 'registerHooks' in nodeModule && typeof nodeModule.registerHooks === 'function') {
     initialize(given);
-    nodeModule.registerHooks(needsLoad ? { resolve, load } : { resolve });
+    nodeModule.registerHooks((needsLoad ? { resolve, load } : { resolve }) as nodeModule.RegisterHooksOptions);
     return;
   }
   const transferList = given.addresses === undefined ? [] : [given.addresses];
