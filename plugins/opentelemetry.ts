@@ -40,7 +40,8 @@ export default definePlugin({
   options: fields({}),
   apply({ hooks }) {
     let telemetry: Telemetry | null = null;
-    const module = (): string => new URL('./opentelemetry-context.js', import.meta.url).href;
+    const context = import.meta.url.endsWith('.ts') ? './opentelemetry-context.ts' : './opentelemetry-context.js';
+    const module = (): string => new URL(context, import.meta.url).href;
     hooks.init.tap(async () => {
       const api = await loadApi();
       telemetry ??= new Telemetry(api);

@@ -8,8 +8,8 @@ import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../core/kit/errors.ts';
+import { packageUrl } from '../kit/own-files.ts';
 import { stripsTypes } from '../kit/typescript-modules.ts';
-import { unpacked } from '../kit/unpacked.ts';
 import { ExitCode } from './base/exit-code.ts';
 import { JOBS_DEMO, json, STREAMS_DEMO, starterFiles, TEST_FILE } from './starter-files.ts';
 
@@ -85,6 +85,6 @@ function isInstalledIn(root: string, name: string): boolean {
 
 /** The argument for `npm install`: the package's name, or the folder if this is a clone of the repository. */
 function packageFrom(root: string): string {
-  const here = fileURLToPath(new URL('../../..', unpacked(import.meta.url)));
+  const here = fileURLToPath(packageUrl(''));
   return /[\\/]node_modules[\\/]/.test(here) ? 'threadkeeper' : relative(root, here);
 }

@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../core/kit/errors.ts';
 import { CodeCache } from '../kit/code-cache.ts';
-import { unpacked } from '../kit/unpacked.ts';
+import { packageUrl } from '../kit/own-files.ts';
 import { ExitCode } from './base/exit-code.ts';
 import type { CacheFact } from './doctor-findings.ts';
 
@@ -21,7 +21,7 @@ const WITHIN_MS = 120_000;
 /** Your own modules in NODE_OPTIONS, such as an agent for tracing. The temporary folder would not find them. */
 const PRELOADS = /(?<!\S)(?:-r|--require|--import|--(?:experimental-)?loader)[= ]+(?:"[^"]*"|\S+)/g;
 
-const urlOf = (path: string): string => new URL(`../../${path}`, unpacked(import.meta.url)).href;
+const urlOf = (path: string): string => packageUrl(`dist/${path}`).href;
 const PACK = fileURLToPath(urlOf('packed/runtime/kit/library.pack'));
 const BUNDLE = fileURLToPath(urlOf('packed/runtime/ensemble/replica/replica-thread.bundle'));
 const START = ['start', '--no-pipelines', '--client-port', '0', '--ui-port', '0', '--data-dir', 'ensemble'];

@@ -1,7 +1,7 @@
 /** The version of this package, from its package.json. */
 
 import { readFileSync } from 'node:fs';
-import { unpacked } from './unpacked.ts';
+import { packageUrl } from './own-files.ts';
 
 export function readVersion(): string {
   const manifest: unknown = JSON.parse(readFileSync(manifestFile(), 'utf8'));
@@ -10,5 +10,5 @@ export function readVersion(): string {
 }
 
 export function manifestFile(): URL {
-  return new URL('../../../package.json', unpacked(import.meta.url));
+  return packageUrl('package.json');
 }

@@ -11,7 +11,7 @@ import { HookTable, type StepKind } from '../../core/hooks/plugin-hooks.ts';
 import type { Field, Fields } from '../../core/kit/fields.ts';
 import type { StandardSchema } from '../../core/kit/standard-schema.ts';
 import { importDefault } from '../../runtime/kit/default-export.ts';
-import { unpacked } from '../../runtime/kit/unpacked.ts';
+import { unpacked } from '../../runtime/kit/own-files.ts';
 import { builtInNames, builtInUrl } from '../../runtime/pipelines/base/plugins/built-in.ts';
 import { hostOn } from '../support/plugin-host.ts';
 import { withValues } from './values.ts';

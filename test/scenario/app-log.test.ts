@@ -6,6 +6,7 @@ import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { NonRetryableError } from '../../core/events/results/failure.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { recentLines, recentLinesOf } from '../../runtime/kit/logger.ts';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import { eventually } from '../support/eventually.ts';
 import mail from '../support/logging-job.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -37,7 +38,7 @@ async function sendMail(key: string): Promise<void> {
 
 t.after.each(() => app.close());
 
-const PLACES = { main: mail, worker: new URL('../support/logging-job.js', import.meta.url) };
+const PLACES = { main: mail, worker: moduleUrl('../support/logging-job.ts', import.meta.url) };
 for (const [key, handler] of Object.entries(PLACES)) {
   t(`a logger gets the fields of a job on the ${key} thread, and the page gets none`, async () => {
     const log = new Logger();

@@ -18,6 +18,7 @@ import {
 } from 'threadkeeper/plugin';
 import { propagatorChecks, testTopology } from 'threadkeeper/testing';
 import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
+import { moduleUrl, packageUrl } from '../../runtime/kit/own-files.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -25,8 +26,8 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 const t = suite('scenario/app plugins');
 const directory = makeTemporaryDirectory('app-plugins');
 const PLUGIN_API = import.meta.resolve('threadkeeper/plugin');
-const CLI = fileURLToPath(new URL('../../runtime/app/cli/main.js', import.meta.url));
-const QUEUE = new URL('../../../examples/queue-propagator.mjs', import.meta.url).href;
+const CLI = fileURLToPath(moduleUrl('../../runtime/app/cli/main.ts', import.meta.url));
+const QUEUE = packageUrl('examples/queue-propagator.mjs').href;
 const opened: { close(): Promise<void> }[] = [];
 let [projects, cwd] = [0, ''];
 let lines: string[] = [];

@@ -10,6 +10,7 @@ import { connectRuntime } from '../../runtime/app/client.ts';
 import { HISTORY_PATH } from '../../runtime/app/config/live/config-history.ts';
 import { type App, type AppConfiguration, defineApp, type Runtime } from '../../runtime/app/index.ts';
 import { createMissing } from '../../runtime/client/recipes/parents.ts';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
@@ -25,7 +26,7 @@ type Caller = Pick<App, 'get' | 'set' | 'watch' | 'lock' | 'leader' | 'members' 
 
 /** No session expires during a test, so whatever waits for that fails. */
 const BASE = { replicas: 1, clientPort: null, minSessionTimeoutMs: 600_000, maxSessionTimeoutMs: 600_000 };
-const FLAG_READER = new URL('./flag-reader.js', import.meta.url).href;
+const FLAG_READER = moduleUrl('./flag-reader.ts', import.meta.url).href;
 const password = 'secret';
 
 const t = suite('scenario/coordination');

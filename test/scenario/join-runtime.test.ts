@@ -34,6 +34,7 @@ import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
 import { AdminRequests } from '../../runtime/kit/admin/admin-requests.ts';
 import { shortPathOf } from '../../runtime/kit/admin/admin-sockets.ts';
 import { lockDirectory } from '../../runtime/kit/files/directory-lock.ts';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { type JoinedRuntime, type JoinOptions, joinRuntime } from '../support/join-runtime.ts';
@@ -45,7 +46,7 @@ import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/join-runtime');
 const directory = makeTemporaryDirectory('join-runtime');
-const JOINED_PROCESS = fileURLToPath(new URL('../kills/joined-process.js', import.meta.url));
+const JOINED_PROCESS = fileURLToPath(moduleUrl('../kills/joined-process.ts', import.meta.url));
 const NEVER_MS = 3_600_000;
 const VISIT = { type: 'visit', partitionkey: 'ada' };
 let runs = 0;

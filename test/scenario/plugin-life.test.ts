@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { type CloudEvent, UnavailableError } from 'threadkeeper/plugin';
 import { VirtualClock } from 'threadkeeper/testing';
 import { loadConfig } from '../../runtime/app/config/load.ts';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { newWorld } from '../support/plugins/model-propagator.ts';
@@ -217,7 +218,7 @@ async function printing(kind: Kind): Promise<string> {
   const cwd = directory.path;
   writeFileSync(
     join(cwd, `${kind}.mjs`),
-    `export { ${kind} as default } from '${new URL('./plugin-life-kinds.js', import.meta.url)}';`,
+    `export { ${kind} as default } from '${moduleUrl('./plugin-life-kinds.ts', import.meta.url)}';`,
   );
   const step = { use: `./${kind}.mjs`, options: { place: 'open sesame', release: 4711 } };
   writeFileSync(join(cwd, `${kind}.json`), JSON.stringify(placed(kind, step, { propagator: 'log', handler: 'log' })));

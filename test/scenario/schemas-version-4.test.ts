@@ -12,13 +12,14 @@ import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { recordToWrite } from '../../core/events/envelope/passed-record.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const FIXTURE = new URL('../../../test/fixtures/schemas-version-4.json', import.meta.url);
+const FIXTURE = packageUrl('test/fixtures/schemas-version-4.json');
 /** By path, deflated and in base 64. */
 const files: Readonly<Record<string, string>> = JSON.parse(readFileSync(FIXTURE, 'utf8'));
 

@@ -1,10 +1,12 @@
 /** The jars of Apache ZooKeeper 3.9, beside Debian's 3.8: Maven fetches them once, as test/interop/apache-3.9/pom.xml says. */
+
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 
-const root = fileURLToPath(new URL('../../..', import.meta.url));
+const root = fileURLToPath(packageUrl(''));
 const JARS = join(root, 'dist/apache-3.9');
 const FETCHED_WITHIN_MS = 300_000;
 

@@ -2,6 +2,7 @@
  * Apache Kafka for tests: one broker that is its own controller (KRaft), a Java process of ours on free ports of 127.0.0.1.
  * Maven fetches its jars once, as test/interop/apache-kafka/pom.xml says; it needs a Java runtime of 17 or newer.
  */
+
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -18,6 +19,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { classArchive } from './class-archive.ts';
 import { eventually } from './eventually.ts';
 import { findFreePorts } from './free-ports.ts';
@@ -25,7 +27,7 @@ import { SHORT_LIVED } from './java-flags.ts';
 import { makeOnce } from './made-once.ts';
 import { makeTemporaryDirectory } from './temporary-directory.ts';
 
-const root = fileURLToPath(new URL('../../..', import.meta.url));
+const root = fileURLToPath(packageUrl(''));
 const JARS = join(root, 'dist/apache-kafka');
 /** An empty data directory, made once: a Java process for each server would double its start. */
 const FORMATTED = join(JARS, 'formatted');

@@ -3,9 +3,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import type { CliResult } from './apache-zookeeper.ts';
 
-const MAIN = fileURLToPath(new URL('../../runtime/app/cli/main.js', import.meta.url));
+const MAIN = fileURLToPath(moduleUrl('../../runtime/app/cli/main.ts', import.meta.url));
 
 /** @param args  what follows `threadkeeper cli` @param input  lines for its shell, which ends after the last one */
 export async function runCli(args: readonly string[], input = ''): Promise<CliResult> {

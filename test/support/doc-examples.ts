@@ -5,6 +5,7 @@
  */
 
 import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { readDoor } from './doc-examples/read-entry-point.ts';
 import { type ExampleNames, runExample } from './doc-examples/run-example.ts';
 import { assert, suite } from './suite.ts';
@@ -27,7 +28,7 @@ export interface Stage {
 }
 
 export function doorExamples({ name, path, documents }: Door, stage: Stage): void {
-  const root = fileURLToPath(new URL('../../..', import.meta.url));
+  const root = fileURLToPath(packageUrl(''));
   const members = readDoor(root, path).filter(({ file }) => documents.some((prefix) => file.startsWith(prefix)));
   const t = suite(`examples of door ${name}`);
   t.before(() => stage.start());

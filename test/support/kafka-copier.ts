@@ -4,10 +4,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { fetchKafkaJars } from './apache-kafka.ts';
 import { SHORT_LIVED } from './java-flags.ts';
 
-const PROGRAM = fileURLToPath(new URL('../../../test/interop/kafka/JavaCopier.java', import.meta.url));
+const PROGRAM = fileURLToPath(packageUrl('test/interop/kafka/JavaCopier.java'));
 const FLAGS = ['-Xmx256m', ...SHORT_LIVED, '-Dorg.slf4j.simpleLogger.defaultLogLevel=off'];
 
 export interface Copy {

@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { eventually } from './eventually.ts';
 import { assert } from './suite.ts';
 
@@ -18,7 +19,7 @@ const PYTHON = '/usr/bin/python3';
 const CLAIM_MS_MAX = 80_000;
 
 export function startKazooClaim({ script, name, connectString }: KazooClaim) {
-  const path = fileURLToPath(new URL(`../../../test/interop/${script}`, import.meta.url));
+  const path = fileURLToPath(packageUrl(`test/interop/${script}`));
   // -B: nothing of it is left in the sources' folder.
   const args = ['-B', path, connectString, name];
   const child = spawn(PYTHON, args, { stdio: 'pipe', timeout: CLAIM_MS_MAX });

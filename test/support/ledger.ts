@@ -24,6 +24,10 @@ export interface Entry {
   state: 'registered' | 'started' | 'passed' | 'failed';
 }
 
+// A test that runs from its source starts its processes from the source too.
+if (import.meta.url.endsWith('.ts'))
+  process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --conditions=threadkeeper-source`;
+
 const entries: Entry[] = [];
 let problemCount = 0;
 /** Of the processor, which the files before this one took in the same process. */

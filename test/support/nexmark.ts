@@ -3,8 +3,9 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { EventInit } from '../../core/events/envelope/envelope.ts';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 
-const FOLDER = new URL('../../../examples/nexmark/', import.meta.url);
+const FOLDER = packageUrl('examples/nexmark/');
 const DIRECTORY = fileURLToPath(FOLDER);
 export const SOURCE_FILE = `${DIRECTORY}source.mjs`;
 

@@ -8,10 +8,11 @@ import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import { findFreePortRun } from './free-ports.ts';
 import { makePageProject, type Page } from './page-files.ts';
 
-const MAIN = fileURLToPath(new URL('../../runtime/app/cli/main.js', import.meta.url));
+const MAIN = fileURLToPath(moduleUrl('../../runtime/app/cli/main.ts', import.meta.url));
 /** First port of each row that the pages name, and how many may follow. */
 const PORTS = [2181, 2281, 8080];
 const ROW = 3;

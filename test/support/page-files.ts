@@ -5,9 +5,11 @@
 
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from './temporary-directory.ts';
 
-const ROOT = resolve(import.meta.dirname, '../../..');
+const ROOT = resolve(fileURLToPath(packageUrl('')));
 /** Text between the name and the colon may follow: "Save this as `test.mjs`, and run `node --test`:". */
 const FILE = /`([\w./-]+\.(?:mjs|ts|json|properties|conf))`[^`\n]*(?:`[^`\n]*`[^`\n]*)*:\n\n```\w*\n([\s\S]*?)^```$/gm;
 

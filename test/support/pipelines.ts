@@ -5,13 +5,14 @@ import type { Clock } from '../../core/hooks/steps.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { type LoadedConfig, loadConfig } from '../../runtime/app/config/load.ts';
 import { systemClock } from '../../runtime/events/shared/seams.ts';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import type { StepConfig } from '../../runtime/pipelines/base/config/pipeline-config.ts';
 import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
 import { MapZnodes } from '../../runtime/testing/map-znodes.ts';
 
 /** Plugins of the tests, as `use` and `plugins` name them. */
 export function testPlugin(name: string): string {
-  return fileURLToPath(new URL(`./plugins/${name}.js`, import.meta.url));
+  return fileURLToPath(moduleUrl(`./plugins/${name}.ts`, import.meta.url));
 }
 
 export interface PipelinesUnderTest {

@@ -1,7 +1,7 @@
 /**
  * The project's own files and who imports whom, for test/repository.test.ts. Paths are relative to the repository's root,
- * with forward slashes. An edge is an import, an export from, a literal `import('…')`, or a plain string that names the
- * compiled form of an existing source (`new URL('./replica-thread.js', …)`, the table of built-in plugins).
+ * with forward slashes. An edge is an import, an export from, a literal `import('…')`, or a plain string that names an
+ * existing source or its compiled form (`moduleUrl('./replica-thread.ts', …)`, the table of built-in plugins).
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative, sep } from 'node:path';
@@ -58,7 +58,7 @@ export function resolvePath(from: string, specifier: string): string {
 function readMentions(path: string, { strings }: SourceText, known: ReadonlySet<string>): string[] {
   const mentions = new Set<string>();
   for (const string of strings) {
-    if (!string.endsWith('.js')) continue;
+    if (!/\.[jt]s$/.test(string)) continue;
     const source = string.replace(/\.js$/, '.ts');
     for (const candidate of [resolvePath(path, source), `plugins/${source}`]) {
       if (known.has(candidate)) mentions.add(candidate);

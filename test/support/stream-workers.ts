@@ -6,6 +6,7 @@ import { mkdirSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type CloudEvent, type EventInit, start } from 'threadkeeper';
 import { startTestEnsemble } from 'threadkeeper/testing';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import type { ApacheKafka } from './apache-kafka.ts';
 import { eventually } from './eventually.ts';
 import { THIS_CHECKOUT } from './releases.ts';
@@ -23,7 +24,7 @@ export class StreamWorker {
   readonly #exited: Promise<unknown>;
 
   constructor(args: readonly string[], cwd: string) {
-    this.#child = fork(join(import.meta.dirname, 'stream-worker.js'), args, { cwd, silent: true });
+    this.#child = fork(moduleUrl('./stream-worker.ts', import.meta.url), args, { cwd, silent: true });
     this.#exited = once(this.#child, 'close');
     for (const stream of [this.#child.stdout, this.#child.stderr]) stream?.on('data', (text) => (this.output += text));
   }

@@ -3,6 +3,7 @@
  * the process group: what is still alive in it once the process has ended, or run out of time, is killed and counted as a
  * failure.
  */
+
 import { type ChildProcess, type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { dirname } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import { INSTALLS } from './packages.ts';
 import { toSourcePlaces } from './source-places.ts';
 import type { TestFile } from './test-files.ts';
@@ -38,7 +40,7 @@ const LAST_WORDS_MS = 5000;
 const EXIT_GRACE_MS = 5000;
 /** How long child processes that a test has told to end may take to be gone. */
 const CHILDREN_GRACE_MS = 10_000;
-const FILES_IN_TURN = fileURLToPath(new URL('./files-in-turn.js', import.meta.url));
+const FILES_IN_TURN = fileURLToPath(moduleUrl('./files-in-turn.ts', import.meta.url));
 const LEDGER = /^ledger: (\d+) registered, (\d+) passed, (\d+) failed, (\d+) unfinished$/gm;
 const PROCESSOR = /^processor: ([\d.]+) s$/m;
 const ENDS_WITH_LEDGER = new RegExp(`${LEDGER.source}\\n$`, 'm');

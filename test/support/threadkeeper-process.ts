@@ -2,12 +2,14 @@
  * `threadkeeper start` as a process of its own, the way a user runs it, for faults that no thread survives. The test
  * must stop it; a forgotten one is killed when the test process exits.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import { eventually } from './eventually.ts';
 
-const MAIN = fileURLToPath(new URL('../../runtime/app/cli/main.js', import.meta.url));
+const MAIN = fileURLToPath(moduleUrl('../../runtime/app/cli/main.ts', import.meta.url));
 const READY_WITHIN_MS = 60_000;
 
 export interface CommandOptions {

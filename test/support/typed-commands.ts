@@ -2,13 +2,15 @@
  * Commands as a user types them, all in one process that starts with the first: most of what a command costs is the start of
  * Node.js. For those that neither read the standard input nor run until a signal; `runThreadkeeper` gives any command a process.
  */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { moduleUrl } from '../../runtime/kit/own-files.ts';
 import type { TypedCommand } from './command-process.ts';
 import type { Ended } from './threadkeeper-process.ts';
 
-const PROGRAM = fileURLToPath(new URL('./command-process.js', import.meta.url));
+const PROGRAM = fileURLToPath(moduleUrl('./command-process.ts', import.meta.url));
 
 let child: ChildProcess | null = null;
 let last: Promise<unknown> = Promise.resolve();

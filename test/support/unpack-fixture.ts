@@ -3,9 +3,10 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { inflateRawSync } from 'node:zlib';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 
 export function unpackFixture(fixture: string, directory: string): void {
-  const url = new URL(`../../../test/fixtures/${fixture}.json`, import.meta.url);
+  const url = packageUrl(`test/fixtures/${fixture}.json`);
   // By path, deflated and in base 64.
   const files: Readonly<Record<string, string>> = JSON.parse(readFileSync(url, 'utf8'));
   for (const [path, content] of Object.entries(files)) {

@@ -2,6 +2,7 @@
  * Partitions as the releases before Kafka's record batches left them on a disk, written by their own code (as of commit 9019aacd), with
  * what their readers saw. One event has base 64 without its padding, which it gets now.
  */
+
 import { readFileSync } from 'node:fs';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { eventIn } from '../../core/events/records/event-reader.ts';
@@ -9,6 +10,7 @@ import { recordsIn } from '../../core/events/records/record-view.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { decompress } from '../../runtime/events/storage/records/batch-compression.ts';
 import type { FileSystem } from '../../runtime/kit/files/file-system.ts';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { batchesOf } from './partition-records.ts';
 
 interface SeenRecord {
@@ -28,7 +30,7 @@ export interface OldPartition {
   readonly records: readonly SeenRecord[];
 }
 
-const PATH = new URL('../../../test/fixtures/log-version-1.json', import.meta.url);
+const PATH = packageUrl('test/fixtures/log-version-1.json');
 
 export const oldPartitions: readonly OldPartition[] = JSON.parse(readFileSync(PATH, 'utf8'));
 

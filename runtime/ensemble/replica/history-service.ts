@@ -13,6 +13,7 @@ import type { TreeOptions } from '../../../core/ensemble/tree/tree-state.ts';
 import { counterOf, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
 import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { describeError, type Log } from '../../kit/logger.ts';
+import { moduleUrl } from '../../kit/own-files.ts';
 import { startThread } from '../../kit/thread-entry.ts';
 import type { ReplicaDirectories } from '../storage/replica-place.ts';
 
@@ -110,7 +111,7 @@ export class HistoryService {
 
   #startWorker(): Worker {
     const { place, tree } = this.#options;
-    const worker = startThread(new URL('./history-thread.js', import.meta.url), {
+    const worker = startThread(moduleUrl('./history-thread.ts', import.meta.url), {
       workerData: { place, tree } satisfies HistoryThreadData,
       name: 'history',
     });

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
 import { marked } from '../../kit/bus/own-messages.ts';
 import { guardOutput } from '../../kit/logger.ts';
+import { moduleUrl } from '../../kit/own-files.ts';
 import { startThread } from '../../kit/thread-entry.ts';
 import type { StandbyThreadData, ToReplicaThread } from './thread-messages.ts';
 
@@ -100,7 +101,7 @@ function exitThread(thread: Worker): Promise<void> {
   });
 }
 
-const MODULE = new URL('./replica-thread.js', import.meta.url);
+const MODULE = moduleUrl('./replica-thread.ts', import.meta.url);
 const BUNDLED = new URL('./replica-thread.bundled.cjs', import.meta.url);
 /** The default is 48. With 12, writes are as fast and replicas take far less memory under load; with 6, writes are slower. */
 const YOUNG_MIB = 12;

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { testTopology, VirtualClock } from '../../../runtime/app/testing.ts';
+import { moduleUrl } from '../../../runtime/kit/own-files.ts';
 import { Prng } from '../../simulation/prng.ts';
 import { grow } from '../../support/growth-results.ts';
 import { seedsToPlay } from '../../support/seeds.ts';
@@ -25,7 +26,7 @@ import {
 
 const t = suite('scenario/streams/against-sql', { timeoutMs: 600_000 });
 const NAMES = Object.keys(SQL_CASES);
-const LIFE = fileURLToPath(new URL('./sql-life.js', import.meta.url));
+const LIFE = fileURLToPath(moduleUrl('./sql-life.ts', import.meta.url));
 
 type World = ReturnType<typeof sqlWorld>;
 

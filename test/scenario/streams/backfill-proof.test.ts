@@ -9,6 +9,7 @@ import { ENTRIES } from '../../../plugins/streams/entries.ts';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { testTopology } from '../../../runtime/app/testing.ts';
+import { moduleUrl } from '../../../runtime/kit/own-files.ts';
 import { OperatorRunner } from '../../../runtime/pipelines/streams/operators/operator-runner.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -148,7 +149,7 @@ t('it also finds such a row in the table of a thread', async () => {
     const file = `${site.directory.path}/rows-${max}.mjs`;
     writeFileSync(
       file,
-      `import { definePipeline } from ${JSON.stringify(new URL('../../../plugins/streams/index.js', import.meta.url))};
+      `import { definePipeline } from ${JSON.stringify(moduleUrl('../../../plugins/streams/index.ts', import.meta.url))};
       export default definePipeline('p', (from) => from('numbers').filter((value) => value < ${max}, { deletes: false })
         .groupBy(() => 'all').aggregate({ sum: { by: 'sum', of: Number } }).keep(), { threads: 1, file: import.meta.url });`,
     );

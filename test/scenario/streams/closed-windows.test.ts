@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { Admin } from '@platformatic/kafka';
 import { definePipeline, type WindowKind } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
+import { moduleUrl } from '../../../runtime/kit/own-files.ts';
 import { eventually } from '../../support/eventually.ts';
 import { findFreePorts } from '../../support/free-ports.ts';
 import { grow } from '../../support/growth-results.ts';
@@ -147,7 +148,7 @@ t('on a thread and on Kafka, a late value counts, until a retention that is set 
   const file = `${site.directory.path}/users.mjs`;
   writeFileSync(
     file,
-    `import { definePipeline } from ${JSON.stringify(new URL('../../../plugins/streams/index.js', import.meta.url))};
+    `import { definePipeline } from ${JSON.stringify(moduleUrl('../../../plugins/streams/index.ts', import.meta.url))};
     export default definePipeline('p', (from) => from('numbers').window({ tumbling: { sizeMs: 10_000 } })
       .aggregate({ sum: { by: 'sum', of: Number }, users: { by: 'distinct', of: Number } }).keep({ historyMs: 1e6 }), { threads: 1, file: import.meta.url });`,
   );

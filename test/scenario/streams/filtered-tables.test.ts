@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { definePipeline, type From, type PipelineDefinition } from '../../../plugins/streams/index.ts';
 import { startTestEnsemble, type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
+import { moduleUrl } from '../../../runtime/kit/own-files.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { afterCall, Site, valuesOf } from './backfill-support.ts';
 import { add, at, numbers, SUM, TEN_SECONDS, timeAt } from './support.ts';
@@ -206,7 +207,7 @@ t('on a thread, a dropped result removes its own window, and no other', async ()
   const file = `${site.directory.path}/small.mjs`;
   writeFileSync(
     file,
-    `import { definePipeline } from ${JSON.stringify(new URL('../../../plugins/streams/index.js', import.meta.url))};
+    `import { definePipeline } from ${JSON.stringify(moduleUrl('../../../plugins/streams/index.ts', import.meta.url))};
     export default definePipeline('p', (from) => from('numbers').window({ tumbling: { sizeMs: 10_000 } }, { early: true })
       .aggregate({ sum: { by: 'sum', of: Number } }).filter(({ sum }) => sum < 5).map(({ start }) => start).keep(), { threads: 1, file: import.meta.url });`,
   );

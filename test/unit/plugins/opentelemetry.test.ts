@@ -18,6 +18,7 @@ import {
 import { contextManager } from '../../../plugins/opentelemetry-context.ts';
 import { defineJob, defineWorkflow, retryRun, runsOf } from '../../../plugins/workflow/index.ts';
 import type { Log } from '../../../runtime/kit/logger.ts';
+import { moduleUrl } from '../../../runtime/kit/own-files.ts';
 import { eventually } from '../../support/eventually.ts';
 import mail from '../../support/logging-job.ts';
 import { start } from '../../support/start-runtime.ts';
@@ -35,8 +36,8 @@ metrics.setGlobalMeterProvider(meters);
 
 telemetry.before.each(() => spans.reset());
 
-const SPAN_HANDLER = new URL('./span-handler.js', import.meta.url).href;
-const SPAN_STEPS = new URL('./span-steps.js', import.meta.url).href;
+const SPAN_HANDLER = moduleUrl('./span-handler.ts', import.meta.url).href;
+const SPAN_STEPS = moduleUrl('./span-steps.ts', import.meta.url).href;
 const SENDER = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
 
 /** Passes events on to `out`, and gives up those that are bad. */
@@ -317,7 +318,7 @@ telemetry("a logger gets the line of a job on a thread inside that job's span", 
   context.setGlobalContextManager(contextManager(ROOT_CONTEXT));
   const idsOf = (span?: Pick<ReadableSpan, 'spanContext'>) => [span?.spanContext().traceId, span?.spanContext().spanId];
   const seen: unknown[] = [];
-  const use = new URL('../../support/logging-job.js', import.meta.url).href;
+  const use = moduleUrl('../../support/logging-job.ts', import.meta.url).href;
   const runtime = await startWith('mail', { use, threads: 1 }, (_, message) => {
     if (message.endsWith('sent')) seen.push(idsOf(trace.getActiveSpan()));
   });

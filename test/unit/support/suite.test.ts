@@ -1,12 +1,14 @@
 /** The guard, guarded: every way in which a test file can be wrong without saying so ends in a failure. */
+
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { moduleUrl } from '../../../runtime/kit/own-files.ts';
 import { assert, suite } from '../../support/suite.ts';
 
 const guard = suite('support/suite');
 
 function runFixture(name: string, ...parameters: string[]) {
-  const file = fileURLToPath(new URL(`../../fixtures/guard/${name}.js`, import.meta.url));
+  const file = fileURLToPath(moduleUrl(`../../fixtures/guard/${name}.ts`, import.meta.url));
   return spawnSync(process.execPath, [file, ...parameters], {
     encoding: 'utf8',
     env: { ...process.env, LEAK_GRACE_MS: '500' },

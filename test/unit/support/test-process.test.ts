@@ -1,6 +1,8 @@
 /** What the runner says about files that end in ways the ledger inside them cannot report. */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { moduleUrl } from '../../../runtime/kit/own-files.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import type { TestFile } from '../../support/test-files.ts';
@@ -13,7 +15,7 @@ runner.after(() => directory.remove());
 
 /** Stands still for ever, as an endless loop does, and leaves the processor to others. */
 const HANG = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);';
-const SUITE = JSON.stringify(new URL('../../support/suite.js', import.meta.url));
+const SUITE = JSON.stringify(moduleUrl('../../support/suite.ts', import.meta.url));
 const LEDGER = "console.log('ledger: 2 registered, 2 passed, 0 failed, 0 unfinished');";
 
 function put(name: string, source: string, timeoutMs = 120_000): TestFile {

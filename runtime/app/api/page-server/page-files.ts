@@ -8,7 +8,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { unpacked } from '../../../kit/unpacked.ts';
+import { packageUrl } from '../../../kit/own-files.ts';
 
 interface PageFile {
   readonly type: string;
@@ -20,7 +20,7 @@ interface PageFile {
 
 const SCRIPT = 'text/javascript; charset=utf-8';
 const STYLE = 'text/css; charset=utf-8';
-const FOLDER = new URL('../../../page/', unpacked(import.meta.url));
+const FOLDER = packageUrl('dist/runtime/page/');
 
 /** The page's import map: library modules by name. */
 const LIBRARIES: Readonly<Record<string, string>> = {

@@ -18,6 +18,7 @@ import { hasLockFile, refuseIfInUse } from '../../../kit/files/directory-lock.ts
 import { mayWrite } from '../../../kit/files/file-system.ts';
 import { DirectoryInUseError } from '../../../kit/files/storage-errors.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { moduleUrl } from '../../../kit/own-files.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
 import { idleTimer, raceAbort, untilAborted, within } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
@@ -320,7 +321,7 @@ export class ContinuousBackup {
     const { port1, port2: port } = makeControlPorts();
     const { credentials, ...settings } = this.#plan.settings;
     const credentialsPort = credentials ? serveCredentials(credentials) : null;
-    const worker = startThread(new URL('./writer-thread.js', import.meta.url), {
+    const worker = startThread(moduleUrl('./writer-thread.ts', import.meta.url), {
       name: 'backup',
       workerData: { ...this.#plan, settings, port, credentialsPort } satisfies WriterData,
       transferList: credentialsPort === null ? [port] : [port, credentialsPort],

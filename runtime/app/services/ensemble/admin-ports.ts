@@ -4,6 +4,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import { fromPlainError, type PlainError } from '../../../kit/bus/plain-error.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { moduleUrl } from '../../../kit/own-files.ts';
 import { startThread } from '../../../kit/thread-entry.ts';
 import type { ProcessView } from './connected-pages.ts';
 
@@ -25,7 +26,7 @@ export async function openAdminPorts(
   view: () => ProcessView,
   log: Log,
 ): Promise<() => Promise<unknown>> {
-  const worker = startThread(new URL('./admin-thread.js', import.meta.url), {
+  const worker = startThread(moduleUrl('./admin-thread.ts', import.meta.url), {
     name: 'admin',
     workerData: { host: adminHost ?? host, adminPort, metricsPort, view: view() } satisfies AdminThreadData,
     flags: [],

@@ -43,6 +43,7 @@ import type { ControlLink } from '../../../kit/bus/control.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { listenError } from '../../../kit/listen-error.ts';
 import { isHostLog, type Log } from '../../../kit/logger.ts';
+import { moduleUrl } from '../../../kit/own-files.ts';
 import {
   type DataDirectories,
   EVENTS_FOLDER,
@@ -51,7 +52,7 @@ import {
 } from '../../data/directory/data-directories.ts';
 
 /** A replica's thread loads it when the event log is first used. */
-const PARTITION_OWNERS = new URL('../../../events/broker/partition-owners.js', import.meta.url).href;
+const PARTITION_OWNERS = moduleUrl('../../../events/broker/partition-owners.ts', import.meta.url).href;
 
 /** How long replicas may take to drain and sync when they stop. */
 const STOP_GRACE_MS = 10_000;

@@ -4,6 +4,7 @@ import { MessageChannel, type Worker } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { ControlDownError, type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { guardOutput } from '../../../kit/logger.ts';
+import { moduleUrl } from '../../../kit/own-files.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
 import { settlesWithin } from '../../../kit/race-abort.ts';
 import { startThread } from '../../../kit/thread-entry.ts';
@@ -95,7 +96,7 @@ export class ThreadHandle {
 
 function startWorker(data: Omit<ThreadData, 'isAppThread' | 'argv' | 'release'>): Worker {
   const facts = { isAppThread: true, argv: process.argv, release: import.meta.packDigest } as const;
-  const worker = startThread(new URL('./app-thread.js', import.meta.url), {
+  const worker = startThread(moduleUrl('./app-thread.ts', import.meta.url), {
     name: 'app',
     workerData: { ...data, ...facts } satisfies ThreadData,
     transferList: [data.threadCalls, data.mainCalls, data.callPorts, data.halt.port],

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import protobuf from 'protobufjs';
-import { unpacked } from '../../../kit/unpacked.ts';
+import { packageUrl } from '../../../kit/own-files.ts';
 
 /** protobufjs has these as files, and the other well-known types in `common`. */
 const IN_LIBRARY = /^google\/protobuf\/(?:api|descriptor|source_context|type)\.proto$/;
@@ -30,6 +30,8 @@ export function builtInFile(name: string): string | protobuf.INamespace | undefi
   if (/^google\/protobuf\/\w+\.proto$/.test(name)) return protobuf.common.get(name) ?? undefined;
   if (CONFLUENT.has(name)) return `syntax = "proto3"; ${CONFLUENT.get(name)}`;
   // The build copies them here: see runtime/build/main.mjs.
-  const file = /^google\/type\/\w+\.proto$/.test(name) ? new URL(name, unpacked(import.meta.url)) : null;
+  const file = /^google\/type\/\w+\.proto$/.test(name)
+    ? packageUrl(`dist/runtime/events/registry/formats/${name}`)
+    : null;
   return file !== null && existsSync(file) ? readFileSync(file, 'utf8') : undefined;
 }

@@ -25,6 +25,7 @@ import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { writerOf } from '../../../events/shared/pipeline-log.ts';
 import { inSpan } from '../../../kit/active-span.ts';
 import { keepOutputFlowing } from '../../../kit/logger.ts';
+import { moduleUrl } from '../../../kit/own-files.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
@@ -42,7 +43,7 @@ import { type ServedZnodes, serveWatches } from './watches.ts';
 const LOAD_TIMEOUT_MS = 20_000;
 /** One event can wake hundreds of idle handlers. More threads than this share a core, and get more time. */
 const LOADS_PER_CORE = 4;
-const THREAD_MODULE = new URL('./handler-thread.js', import.meta.url).href;
+const THREAD_MODULE = moduleUrl('./handler-thread.ts', import.meta.url).href;
 
 /** The part of a handler's configuration that its pool needs. */
 interface PoolSettings {

@@ -1,50 +1,49 @@
 /** The built-in plugins: ordinary plugins that are loaded by name when a configuration uses them. */
 
 import type { StepKind } from '../../../../core/hooks/plugin-hooks.ts';
+import { moduleUrl } from '../../../kit/own-files.ts';
 
-const DIRECTORY = new URL('../../../../plugins/', import.meta.url);
-
-const MODULES: Readonly<Record<StepKind, Readonly<Record<string, string>>>> = {
+const MODULES: Readonly<Record<StepKind, Readonly<Record<string, `${string}.ts`>>>> = {
   generator: {
-    cron: 'generators/cron.js',
-    'file-tail': 'generators/lines/file-tail.js',
-    http: 'generators/http/index.js',
-    interval: 'generators/interval.js',
-    load: 'generators/load.js',
-    merge: 'generators/merge.js',
-    outbox: 'generators/outbox/index.js',
-    replay: 'generators/replay/index.js',
-    stdin: 'generators/lines/stdin.js',
-    'topic-replay': 'generators/topic-replay/index.js',
-    'znode-watch': 'generators/znode-watch/index.js',
+    cron: 'generators/cron.ts',
+    'file-tail': 'generators/lines/file-tail.ts',
+    http: 'generators/http/index.ts',
+    interval: 'generators/interval.ts',
+    load: 'generators/load.ts',
+    merge: 'generators/merge.ts',
+    outbox: 'generators/outbox/index.ts',
+    replay: 'generators/replay/index.ts',
+    stdin: 'generators/lines/stdin.ts',
+    'topic-replay': 'generators/topic-replay/index.ts',
+    'znode-watch': 'generators/znode-watch/index.ts',
   },
-  propagator: { kafka: 'propagators/kafka/index.js', log: 'propagators/log.js', memory: 'propagators/memory.js' },
+  propagator: { kafka: 'propagators/kafka/index.ts', log: 'propagators/log.ts', memory: 'propagators/memory.ts' },
   operator: {
-    dedupe: 'operators/dedupe.js',
-    filter: 'operators/filter.js',
-    join: 'operators/join.js',
-    lookup: 'operators/lookup.js',
-    map: 'operators/map.js',
-    route: 'operators/route.js',
-    sample: 'operators/sample.js',
-    split: 'operators/split.js',
-    tee: 'operators/tee.js',
-    window: 'operators/window/index.js',
+    dedupe: 'operators/dedupe.ts',
+    filter: 'operators/filter.ts',
+    join: 'operators/join.ts',
+    lookup: 'operators/lookup.ts',
+    map: 'operators/map.ts',
+    route: 'operators/route.ts',
+    sample: 'operators/sample.ts',
+    split: 'operators/split.ts',
+    tee: 'operators/tee.ts',
+    window: 'operators/window/index.ts',
   },
   handler: {
-    file: 'handlers/file.js',
-    forward: 'handlers/forward.js',
-    log: 'handlers/log.js',
-    sql: 'handlers/sql/index.js',
-    webhook: 'handlers/webhook.js',
-    'znode-aggregate': 'handlers/znode-aggregate.js',
+    file: 'handlers/file.ts',
+    forward: 'handlers/forward.ts',
+    log: 'handlers/log.ts',
+    sql: 'handlers/sql/index.ts',
+    webhook: 'handlers/webhook.ts',
+    'znode-aggregate': 'handlers/znode-aggregate.ts',
   },
 };
 
 /** The URL of the built-in module; null if no built-in plugin has this name. */
 export function builtInUrl(kind: StepKind, name: string): string | null {
   const path = Object.hasOwn(MODULES[kind], name) ? MODULES[kind][name] : undefined;
-  return path === undefined ? null : new URL(path, DIRECTORY).href;
+  return path === undefined ? null : moduleUrl(`../../../../plugins/${path}`, import.meta.url).href;
 }
 
 export function builtInNames(kind: StepKind): readonly string[] {

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
-import { unpacked } from '../../../kit/unpacked.ts';
+import { unpacked } from '../../../kit/own-files.ts';
 import type { PluginLoader } from './plugin-loader.ts';
 
 interface RejectionScope {

@@ -6,6 +6,7 @@
 
 import type { MessagePort, Worker } from 'node:worker_threads';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { moduleUrl } from '../../../kit/own-files.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
 import { startThread } from '../../../kit/thread-entry.ts';
 import { PulseWatch } from '../../base/handler/pulse-watch.ts';
@@ -42,7 +43,7 @@ export class PoolThread {
   #end: Omit<ThreadEnd, 'running'> | null = null;
 
   constructor() {
-    const worker = startThread(new URL('../worker-side/steps-thread.js', import.meta.url), {
+    const worker = startThread(moduleUrl('../worker-side/steps-thread.ts', import.meta.url), {
       name: 'steps',
       workerData: { stepsActivity: this.#activity.memory },
       youngMiB: YOUNG_MIB,

@@ -1,10 +1,12 @@
 /** core/SPEC.md and the code speak of the same numbers. */
+
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../../../runtime/kit/own-files.ts';
 import { listProjectFiles } from '../../../support/source-graph.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
-const root = fileURLToPath(new URL('../../../../..', import.meta.url));
+const root = fileURLToPath(packageUrl(''));
 const specText = readFileSync(`${root}/core/SPEC.md`, 'utf8');
 const defined = [...specText.matchAll(/^\| ([AIDG]\d+) \|/gm)].map(([, number]) => number ?? '');
 const sources = listProjectFiles(root)

@@ -6,12 +6,13 @@ import { defineWorkflow, runsOf } from '../../../../plugins/workflow/index.ts';
 import { emptyHead, type RunHead } from '../../../../plugins/workflow/stored/head.ts';
 import { beginCancel, beginReturn } from '../../../../plugins/workflow/stored/transitions.ts';
 import { testTopology } from '../../../../runtime/app/testing.ts';
+import { packageUrl } from '../../../../runtime/kit/own-files.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
 import { takeViolations } from '../../../support/violations.ts';
 
 const t = suite('plugins/workflow, transitions');
-const SOURCES = new URL('../../../../../plugins/workflow/', import.meta.url);
+const SOURCES = packageUrl('plugins/workflow/');
 /** The compiler lets these calls change a read-only field. */
 const HIDDEN_WRITE = /(?:Object\.assign|Reflect\.\w+)\(\s*[\w.]*\b(?:head|stuck)\b/;
 

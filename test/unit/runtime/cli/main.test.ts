@@ -1,12 +1,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { moduleUrl } from '../../../../runtime/kit/own-files.ts';
 import { findFreePorts } from '../../../support/free-ports.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('cli/main');
 
-const MAIN = fileURLToPath(new URL('../../../../runtime/app/cli/main.js', import.meta.url));
+const MAIN = fileURLToPath(moduleUrl('../../../../runtime/app/cli/main.ts', import.meta.url));
 
 async function run(args: readonly string[], input = '') {
   const child = spawn(process.execPath, [MAIN, ...args], { stdio: 'pipe' });

@@ -3,11 +3,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../../../runtime/kit/own-files.ts';
 import { listProjectFiles } from '../../../support/source-graph.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('kit/whole-process');
-const root = fileURLToPath(new URL('../../../../..', import.meta.url));
+const root = fileURLToPath(packageUrl(''));
 
 const USES = [
   /^[^*`\n]*\bprocess\.(exit|exitCode|abort|chdir|umask|stdin|on|once|addListener|prependListener)\b/m,

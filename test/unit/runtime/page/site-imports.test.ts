@@ -1,11 +1,12 @@
 /** The page's modules are compiled by themselves, so the repository's rules for imports don't see them. */
 
 import { readdirSync, readFileSync } from 'node:fs';
+import { packageUrl } from '../../../../runtime/kit/own-files.ts';
 import { findCycles } from '../../../support/source-graph.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('page/site-imports');
-const SITE = new URL('../../../../../runtime/page/', import.meta.url);
+const SITE = packageUrl('runtime/page/');
 
 function importsOf(name: string) {
   const found = readFileSync(new URL(name, SITE), 'utf8').matchAll(/(?:from |import\()'\.\/([\w-]+)\.js'/g);

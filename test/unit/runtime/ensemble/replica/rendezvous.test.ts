@@ -1,10 +1,11 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { attend, makeRendezvous } from '../../../../../runtime/ensemble/replica/rendezvous.ts';
+import { moduleUrl } from '../../../../../runtime/kit/own-files.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('replica/rendezvous');
-const MODULE = new URL('../../../../../runtime/ensemble/replica/rendezvous.js', import.meta.url).href;
+const MODULE = moduleUrl('../../../../../runtime/ensemble/replica/rendezvous.ts', import.meta.url).href;
 
 t('a thread continues only when the other one has arrived', async () => {
   const rendezvous = makeRendezvous({ threads: 2, waitMsMax: 120_000 });

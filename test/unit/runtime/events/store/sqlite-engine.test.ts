@@ -2,11 +2,12 @@
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { moduleUrl } from '../../../../../runtime/kit/own-files.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../support/temporary-directory.ts';
 
 const t = suite('runtime/events/store/sqlite-engine');
-const ENGINE = new URL('../../../../../runtime/events/store/sqlite-engine.js', import.meta.url).href;
+const ENGINE = moduleUrl('../../../../../runtime/events/store/sqlite-engine.ts', import.meta.url).href;
 
 t('it loads while another thread is blocked in a system call, and reports still work afterwards', async () => {
   const place = makeTemporaryDirectory('engine');

@@ -2,11 +2,12 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { makeLinkPorts } from '../../../../../runtime/kit/bus/link-ports.ts';
 import { openPortLink } from '../../../../../runtime/kit/bus/port-link.ts';
+import { moduleUrl } from '../../../../../runtime/kit/own-files.ts';
 import type { LinkWorkerData, LinkWorkerReport } from '../../../../support/link-worker.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const bus = suite('bus/port-link between threads');
-const SOURCE = new URL('../../../../support/link-worker.js', import.meta.url);
+const SOURCE = moduleUrl('../../../../support/link-worker.ts', import.meta.url);
 
 function start(data: LinkWorkerData): Worker {
   const worker = new Worker(SOURCE, { workerData: data, transferList: [data.port] });
