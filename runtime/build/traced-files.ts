@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { DIST, filesIn, type Library, PACKED, replace } from './pack-library.ts';
 
 /** What is loaded with `createRequire`, or read by a computed name. */
-const REQUIRED = ['piscina', 'semver', 'libsql'];
+const REQUIRED = ['cosmiconfig/dist/Explorer.js', 'piscina', 'semver', 'libsql'];
 const IMPORTED = ['@dagrejs/dagre', 'preact', 'preact/hooks', 'preact/jsx-runtime'];
 const READ = [
   'uplot/dist/uPlot.esm.js',

@@ -8,6 +8,7 @@ import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../core/kit/errors.ts';
+import { SEARCH_PLACES } from '../app/config/find.ts';
 import { packageUrl } from '../kit/own-files.ts';
 import { stripsTypes } from '../kit/typescript-modules.ts';
 import { ExitCode } from './base/exit-code.ts';
@@ -28,7 +29,9 @@ export function runInit(directory: string): ExitCode {
     ...starterFiles(extension, data),
     ...(existsSync(join(root, 'package.json')) ? [] : ([['package.json', json(manifest)]] as const)),
   ];
-  const existing = files.filter(([path]) => existsSync(join(root, path))).map(([path]) => path);
+  // A start refuses a second rc file.
+  const paths = new Set([...files.map(([path]) => path), ...SEARCH_PLACES.slice(1)]);
+  const existing = [...paths].filter((path) => existsSync(join(root, path)));
   if (existing.length > 0) {
     console.error(`threadkeeper: ${root} already has ${existing.join(' and ')}; nothing was written`);
     return ExitCode.failure;

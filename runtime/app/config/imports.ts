@@ -9,7 +9,14 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, isAbsolute, relative, resolve } from 'node:path';
 import { isPlain } from '../../../core/events/plan/differences.ts';
-import { ConfigError } from '../../../core/kit/errors.ts';
+import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+
+/** One file of a configuration. */
+export interface ConfigPart {
+  readonly path: string;
+  readonly content: unknown;
+}
 
 /** `*` stands for each item of a list, or each value of an object. */
 type Place = readonly string[];
@@ -22,12 +29,26 @@ const CODE_PLACES: readonly Place[] = [
   'plugins.*.0',
 ].map((place) => place.split('.'));
 
-/** Lists of addresses. Concatenated, they would mix two clusters. Each propagator has its own name for that option. */
-const REPLACED_LISTS = /^(ensemble\.servers|(topics\..+\.)?propagator\.options\..+)$/;
+/** Any other list replaces the imported one. Otherwise production would have the brokers and super users of development. */
+const CONCATENATED = ['pipelines', 'plugins'];
+/** A list in the form of an object. */
+const REPLACED = 'ensemble.saslUsers';
+/** The settings of `ensemble` that say who may log in, and those that give full access. */
+const USERS = ['saslUsers', 'jaasFile'];
+const SUPER_USERS = ['saslSuperUsers', 'superDigest', 'x509SuperUser'];
 const RELATIVE_PATH = /^\.\.?[/\\]/;
 
+/** The paths of the files that this one imports itself. @throws ConfigError */
+export function importsIn({ path, content }: ConfigPart): readonly string[] {
+  return [propertiesOf(content).$import ?? []].flat().map((name) => {
+    if (typeof name === 'string') return importPath(name, path);
+    const expected = 'a file or a package, or a list of them';
+    throw new ConfigError([{ origin: path, key: '$import', expected, found: JSON.stringify(name) }]);
+  });
+}
+
 /** The path of an import: a file beside the importing one, or else a package. If it is neither, the file that is missing. */
-export function importPath(name: string, importer: string): string {
+function importPath(name: string, importer: string): string {
   const file = resolve(dirname(importer), name);
   if (existsSync(file)) return file;
   try {
@@ -83,14 +104,43 @@ function pathFrom(folder: string, file: string): string {
   return RELATIVE_PATH.test(path) || isAbsolute(path) ? path : `./${path}`;
 }
 
-/** Objects are merged, lists are concatenated unless they have addresses, and anything else is replaced. It changes neither argument. */
-export function merged(imported: unknown, own: unknown, key: readonly string[] = []): unknown {
-  if (Array.isArray(imported) && Array.isArray(own))
-    return REPLACED_LISTS.test(key.join('.')) ? own : [...imported, ...own];
-  if (!isPlain(imported) || !isPlain(own)) return own;
+/**
+ * @param parts  each file after those that it imports. None is changed
+ * @throws ConfigError if a file with users of its own would keep users from another
+ */
+export function mergeParts(parts: readonly ConfigPart[]): unknown {
+  const problems = importedUsers(parts);
+  if (problems.length > 0) throw new ConfigError(problems);
+  return parts.map(({ content }) => withoutImports(content)).reduce((all, part) => merged(all, part, ''));
+}
+
+function withoutImports(content: unknown): unknown {
+  if (!isPlain(content)) return content;
+  const { $import: _, ...own } = content;
+  return own;
+}
+
+function merged(imported: unknown, own: unknown, key: string): unknown {
+  if (Array.isArray(imported) && Array.isArray(own) && CONCATENATED.includes(key)) return [...imported, ...own];
+  if (!isPlain(imported) || !isPlain(own) || key === REPLACED) return own;
   const overrides = Object.entries(own).map(([name, value]) => [
     name,
-    Object.hasOwn(imported, name) ? merged(imported[name], value, [...key, name]) : value,
+    Object.hasOwn(imported, name) ? merged(imported[name], value, key === '' ? name : `${key}.${name}`) : value,
   ]);
   return { ...imported, ...Object.fromEntries(overrides) };
+}
+
+/** The last file that sets users says who has access. A setting from an earlier file would let in somebody whom it has not listed. */
+function importedUsers(parts: readonly ConfigPart[]): readonly ConfigProblem[] {
+  const files = parts.map(({ path, content }) => ({ path, ensemble: propertiesOf(propertiesOf(content).ensemble) }));
+  const owner = files.findLast(({ ensemble }) => USERS.some((name) => ensemble[name] != null));
+  if (owner === undefined) return [];
+  return [...USERS, ...SUPER_USERS].flatMap((name) => {
+    const setter = files.findLast(({ ensemble }) => Object.hasOwn(ensemble, name));
+    if (setter === undefined || files.indexOf(setter) >= files.indexOf(owner)) return [];
+    if (Object.keys(setter.ensemble[name] ?? {}).length === 0) return [];
+    const none = name === 'saslSuperUsers' ? '[]' : 'null';
+    const expected = `a value in this file, because it sets its own users. Write ${none} for none`;
+    return { origin: owner.path, key: `ensemble.${name}`, expected, found: `the one from ${setter.path}` };
+  });
 }

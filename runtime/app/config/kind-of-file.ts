@@ -16,6 +16,8 @@ const BY_EXTENSION: Readonly<Record<string, ConfigKind>> = {
   '.mjs': 'module',
   '.cjs': 'module',
   '.ts': 'module',
+  '.mts': 'module',
+  '.cts': 'module',
   '.json': 'json',
   '.jsonc': 'json',
   '.yaml': 'yaml',

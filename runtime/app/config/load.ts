@@ -21,9 +21,11 @@ import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
 import { CONFIGURATION, LIVE_SECTIONS, type Sections } from './configuration.ts';
 import { CONFIG_FILE_VARIABLE, commentProblems, readEnvironment, variableOf } from './environment.ts';
-import { type ConfigFile, directoryOf, fileError, findConfigFile, ignoredConfigFiles, readConfigFile } from './find.ts';
+import { fileError } from './file-content.ts';
+import { type ConfigFile, directoryOf, findConfigFile, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
+import { unreadFiles } from './unread-files.ts';
 import { fillVariables, type Placeholders, secretFiller } from './variables.ts';
 
 /** Changes the content of an rc file before it is checked. */
@@ -211,7 +213,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
     return readZooSource(named, options, problems);
   const file = inline === undefined ? await sourceFile(named, options) : null;
   const isSearched = inline === undefined && named.length === 0;
-  const ignored = isSearched ? await ignoredConfigFiles(cwd, file?.path ?? null) : [];
+  if (isSearched) problems.push(...(await unreadFiles(cwd, file)));
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
   const directory = file === null ? (options.directory ?? cwd) : directoryOf(file.path);
   const place = { origin: fileOrigin, directory, env, problems };
@@ -234,7 +236,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
     placeholders,
     fileOrigin,
     origins: {},
-    warnings: [...ignored, ...warnings],
+    warnings,
     file: file?.path ?? null,
     directory,
   };

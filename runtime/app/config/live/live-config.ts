@@ -32,7 +32,8 @@ import { type KeptModule, restartFor } from '../../../pipelines/base/plugins/plu
 import { isPath } from '../../../pipelines/base/plugins/plugin-loader.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { OwnZnodes } from '../access/own-znodes.ts';
-import { fileError, readConfigFile } from '../find.ts';
+import { fileError } from '../file-content.ts';
+import { readConfigFile } from '../find.ts';
 import { kindOfFile } from '../kind-of-file.ts';
 import { type LoadedConfig, type LoadOptions, loadConfig } from '../load.ts';
 import { shownConfig } from '../shown.ts';

@@ -1,11 +1,10 @@
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, realpath, rm, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, realpath, rm, symlink, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, extname, join } from 'node:path';
 import { getDefaultSearchPlaces } from 'cosmiconfig';
-import { ConfigError } from '../../../../../core/kit/errors.ts';
 import { findConfigFile, readConfigFile, SEARCH_PLACES } from '../../../../../runtime/app/config/find.ts';
-import { loadConfig } from '../../../../../runtime/app/config/load.ts';
+import { inspectConfig, loadConfig } from '../../../../../runtime/app/config/load.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const find = suite('runtime/config/find');
@@ -39,29 +38,67 @@ find('every place of cosmiconfig is found and read, each before the later ones',
   await put('package.json', JSON.stringify({ name: 'x', type: 'module' }));
   // Placed from the last to the first: each one must win over all those that are there already.
   for (const place of [...SEARCH_PLACES].reverse()) {
-    // TypeScript needs a newer Node than the oldest we serve, and has a test of its own.
-    if (extname(place) === '.ts') continue;
     const path = await put(place, contentFor(place));
     const ours = await findConfigFile(directory);
-    assert.equal(ours, { path, content: { from: place } }, place);
+    assert.equal(ours, { path, content: { from: place }, imports: [] }, place);
   }
 });
 
-find('a file that looks like a configuration and is not used is named, with the reason', async () => {
-  const warnings = async (file?: string) =>
-    (await loadConfig({ cwd: directory, env: {}, ...(file === undefined ? {} : { file }) })).warnings;
-  for (const name of ['threadkeeper.json', 'threadkeeper.js', 'threadkeeper.log', '.threadkeeper/x'])
-    await put(name, '{}');
-  assert.equal(await warnings(), [
-    'threadkeeper.json is ignored: only a file with a name such as threadkeeper.config.json is found. Rename it, or pass its path',
-  ]);
-  await put('threadkeeper.config.json', '{ "$import": "./threadkeeper.json" }');
-  assert.equal(await warnings(), []);
-  await put('.threadkeeperrc', '{ "$import": "./threadkeeper.json" }');
-  assert.equal(await warnings(), [
-    'threadkeeper.config.json is ignored: the configuration is .threadkeeperrc. To use the other file, pass its path',
-  ]);
-  assert.equal(await warnings('threadkeeper.config.json'), []);
+const load = (env: Record<string, string> = {}) => loadConfig({ cwd: directory, env });
+
+find('a file that looks like a configuration and is not read refuses the start', async () => {
+  for (const name of ['threadkeeper.js', 'threadkeeper.log', '.threadkeeper/x']) await put(name, '{}');
+  assert.is((await load()).file, null);
+  for (const name of ['.threadkeeperrc.jsonc', 'threadkeeper.config.mts', '.config/threadkeeper.yaml']) {
+    const path = await put(name, name.endsWith('ts') ? 'export default {};' : '{}');
+    await assert.rejects(load(), /expected a name that a start looks for.*THREADKEEPER_CONFIG/, name);
+    assert.is((await load({ THREADKEEPER_CONFIG: name })).file, path);
+    await rm(path);
+  }
+});
+
+find('a second rc file refuses the start, unless the first imports it or you choose one', async () => {
+  await put('threadkeeper.config.json', '{ "ensemble": { "clientPort": 2190 } }');
+  await put('.threadkeeperrc', '');
+  await assert.rejects(load(), /threadkeeper\.config\.json: .*only one rc file.*beside \.threadkeeperrc$/);
+  assert.is((await load({ THREADKEEPER_CONFIG: 'threadkeeper.config.json' })).config.ensemble.clientPort, 2190);
+  await put('.threadkeeperrc', '$import: ./threadkeeper.config.json');
+  assert.is((await load()).config.ensemble.clientPort, 2190);
+  await put('package.json', '{ "threadkeeper": { "ensemble": { "clientPort": 2191 } } }');
+  await assert.rejects(load(), /beside package\.json/);
+  // Commands still find the process that runs.
+  assert.is((await inspectConfig({ cwd: directory, env: {} })).loaded.config.ensemble.clientPort, 2191);
+});
+
+find('a broken link or a directory in the place of the rc file refuses the start', async () => {
+  for (const name of ['.threadkeeperrc.json', 'threadkeeper.config.mjs', 'package.json', '.config']) {
+    await symlink('unmounted/volume', join(directory, name));
+    await assert.rejects(load(), /expected a link that works, found one to unmounted.volume/, name);
+    await rm(join(directory, name));
+  }
+  await mkdir(join(directory, '.threadkeeperrc.json'));
+  await assert.rejects(load(), /found a directory/);
+});
+
+find('a configuration in a file that tools share refuses the start, and those of other tools do not', async () => {
+  for (const [name, ours, foreign] of [
+    ['.config/config.json', '{"threadkeeper": {}}', '{ not JSON'],
+    ['.config/config.yml', 'threadkeeper:\n  strict: true', 'prettier:\n  threadkeeper: 1'],
+    ['package.yaml', 'threadkeeper: {}', 'dependencies:\n  threadkeeper: 0.3.0'],
+    ['.config/config.mjs', 'export default { threadkeeper: {} };', 'import "threadkeeper";'],
+  ] as const) {
+    await put(name, ours);
+    await assert.rejects(load(), /expected the configuration in \.threadkeeperrc\.json: move it there/, name);
+    await put(name, foreign);
+    assert.is((await load()).file, null, name);
+  }
+});
+
+find("a file in cosmiconfig's searchPlaces refuses the start", async () => {
+  await put('package.json', '{ "cosmiconfig": { "searchPlaces": ["settings/{name}.yml"] } }');
+  assert.is((await load()).file, null);
+  await put('settings/threadkeeper.yml', 'strict: true');
+  await assert.rejects(load(), /a name that a start looks for.*found settings.threadkeeper\.yml/);
 });
 
 find('a package.json without our property is skipped', async () => {
@@ -78,8 +115,9 @@ find('$import merges files of any kind, also when they are read again', async ()
   const own = { $import: './base/b.mjs', ensemble: { replicas: 1 }, plugins: ['own'] };
   for (const place of ['cosmiconfig.json', '.threadkeeperrc.yaml', 'package.json']) {
     const path = await put(place, JSON.stringify(place === 'package.json' ? { threadkeeper: own } : own));
-    assert.equal(await findConfigFile(directory), { path, content }, place);
-    assert.equal(await readConfigFile(path, { isAgain: true }), { path, content }, place);
+    const imports = ['base/a.json', 'base/b.mjs'].map((name) => join(directory, name));
+    assert.equal(await findConfigFile(directory), { path, content, imports }, place);
+    assert.equal(await readConfigFile(path, { isAgain: true }), { path, content, imports }, place);
   }
 });
 
@@ -90,33 +128,82 @@ find('a missing, broken or circular import is an error, not a reason to search o
   await put('other.json', '{"a" 1}');
   await assert.rejects(findConfigFile(directory), /other\.json.*line 1/);
   await put('other.json', '{"$import": ".threadkeeperrc.yaml"}');
-  await assert.rejects(findConfigFile(directory), /no circular import/);
+  await assert.rejects(findConfigFile(directory), /Circular import/);
+  await put('other.json', '\n');
+  await assert.rejects(findConfigFile(directory), /other\.json.*expected a value/);
+  await put('.threadkeeperrc.yaml', '$import: ./blank.yaml\nstrict: true');
+  await put('blank.yaml', '\n');
+  assert.equal((await findConfigFile(directory))?.content, { strict: true });
 });
 
-find("another tool's configuration is neither run nor read", async () => {
+find("another tool's module in .config never runs", async () => {
   const cwd = process.cwd();
+  // cosmiconfig would look for it in the working directory.
   process.chdir(directory);
   try {
-    await put('.config/config.cjs', "require('node:fs').writeFileSync('has-run', '');");
-    await put('base.json', '{"a": 1}');
-    await put('.threadkeeperrc.yaml', '$import: ./base.json');
-    assert.equal((await findConfigFile(directory))?.content, { a: 1 });
-    assert.is(existsSync('has-run'), false);
+    await put('base.json', '{"strict": true}');
+    for (const name of ['config.ts', 'config.js', 'config.cjs', 'config.mjs']) {
+      const foreign = await put(`.config/${name}`, "process.getBuiltinModule('node:fs').writeFileSync('has-run', '');");
+      assert.is((await load()).file, null);
+      const path = await put('.threadkeeperrc.yaml', '$import: ./base.json');
+      assert.is((await load()).file, path);
+      assert.equal((await readConfigFile(path, { isAgain: true }))?.content, { strict: true });
+      assert.is(existsSync('has-run'), false, name);
+      await Promise.all([rm(foreign), rm(path)]);
+    }
   } finally {
     process.chdir(cwd);
   }
 });
 
-find('a list of addresses replaces the imported one, and other lists are concatenated', async () => {
-  const configOf = (name: string) => {
-    const propagator = { use: 'kafka', options: { brokers: [`${name}:9092`] } };
-    const ensemble = { servers: [{ id: 1, host: name }] };
-    return { ensemble, propagator, topics: { 'shop.orders': { propagator } }, plugins: [name] };
-  };
-  await put('staging.json', JSON.stringify(configOf('staging')));
-  const path = await put('production.json', JSON.stringify({ $import: './staging.json', ...configOf('production') }));
-  const content = { ...configOf('production'), plugins: ['staging', 'production'] };
-  assert.equal((await readConfigFile(path))?.content, content);
+find(
+  'pipelines and plugins are concatenated, and every other list and the users replace the imported ones',
+  async () => {
+    const configOf = (name: string) => {
+      const propagator = { use: 'kafka', options: { brokers: [`${name}:9092`] } };
+      const ensemble = {
+        servers: [{ id: 1, host: name }],
+        saslUsers: { [name]: 'secret' },
+        saslSuperUsers: [name],
+        kafkaSasl: [name],
+        fourLetterWords: [name],
+      };
+      return { ensemble, propagator, topics: { plugins: { propagator } }, plugins: [name], pipelines: [name] };
+    };
+    await put('staging.json', JSON.stringify(configOf('staging')));
+    const path = await put('production.json', JSON.stringify({ $import: './staging.json', ...configOf('production') }));
+    const both = ['staging', 'production'];
+    const content = { ...configOf('production'), plugins: both, pipelines: both };
+    assert.equal((await readConfigFile(path))?.content, content);
+  },
+);
+
+find('a file with its own users has to set each super user and each source of users that it would import', async () => {
+  const production = (ensemble: object) => put('production.json', JSON.stringify({ $import: './dev.json', ensemble }));
+  const saslUsers = { billing: 'secret' };
+  for (const [name, value, none] of [
+    ['saslSuperUsers', ['admin'], []],
+    ['superDigest', 'super:hash', null],
+    ['x509SuperUser', 'CN=dev', null],
+    ['jaasFile', './jaas.conf', null],
+  ] as const) {
+    await put('dev.json', JSON.stringify({ ensemble: { [name]: value } }));
+    const refusal = new RegExp(
+      `production.json: ensemble.${name}: .*Write .+ for none, found the one from .*dev.json$`,
+    );
+    await assert.rejects(readConfigFile(await production({ saslUsers })), refusal);
+    for (const ensemble of [
+      { saslUsers, [name]: none },
+      { saslUsers, [name]: value },
+    ])
+      assert.equal((await readConfigFile(await production(ensemble)))?.content, { ensemble });
+    assert.equal((await readConfigFile(await production({})))?.content, { ensemble: { [name]: value } });
+  }
+  await put('dev.json', JSON.stringify({ ensemble: { saslUsers, saslSuperUsers: [], superDigest: 'super:hash' } }));
+  await put('users.json', JSON.stringify({ ensemble: { jaasFile: './jaas.conf' } }));
+  const main = { $import: ['./dev.json', './users.json'], ensemble: { superDigest: null } };
+  const path = await put('main.json', JSON.stringify(main));
+  await assert.rejects(readConfigFile(path), /^[^\n]*users\.json: ensemble\.saslUsers: [^\n]*$/);
 });
 
 find("an imported file's paths of code start in its own folder, and its paths of data in the main one", async () => {
@@ -157,6 +244,21 @@ find('YAML is read', async () => {
   assert.equal((await readConfigFile(path))?.content, { ensemble: { replicas: 5 } });
 });
 
+find('YAML may have merges, dates, only comments, and a closing bracket below its key', async () => {
+  for (const [text, content] of [
+    ['a: &base { x: 1, y: 2 }\nb:\n  y: 3\n  <<: *base\n', { a: { x: 1, y: 2 }, b: { y: 3, x: 1 } }],
+    ['# ensemble:\n#   replicas: 1\n', {}],
+    ['---\n# nothing yet\n', {}],
+    ['from: 2024-01-02\ntext: "2024-01-02"', { from: new Date('2024-01-02T00:00:00Z'), text: '2024-01-02' }],
+    ['a:\n  b: [\n    1,\n  2\n  ]\n  c: "x\ny"\nd: {\n  e: 1\n}\n', { a: { b: [1, 2], c: 'x y' }, d: { e: 1 } }],
+    ['a: [0b101, -0x1f, 017, 1_000, yes]', { a: [5, -31, 17, '1_000', 'yes'] }],
+  ] as const)
+    assert.equal((await readConfigFile(await put('rc.yaml', text)))?.content, content, text);
+  await assert.rejects(readConfigFile(await put('rc.yaml', 'a: 1\n---\nb: 2')), /expected one YAML document/);
+  for (const unclosed of ['a: [1,\n', 'a: [1\nb: 2\n', 'a: "x\nb: 2\n'])
+    await assert.rejects(readConfigFile(await put('rc.yaml', unclosed)), /can be read, found an error/, unclosed);
+});
+
 find('JSON and YAML may have comments, byte-order marks and Windows line ends', async () => {
   const json = '// ours\r\n{ "a": "Zoë", /* one */ "b": [1, 2,], }\r\n';
   const yaml = 'a: Zoë\r\nb:\r\n  - 1\r\n  - 2\r\n';
@@ -186,25 +288,6 @@ find('a syntax error is reported with its line', async () => {
     await assert.rejects(readConfigFile(path), /line 4, column 3: expected a comma/, name);
   }
   await assert.rejects(readConfigFile(await put('rc.yaml', 'a: 1\n b: 2\n')), /\(2:3\)/);
-});
-
-find('TypeScript is read if Node.js supports it, and otherwise refused with the reason', async () => {
-  const path = await put('threadkeeper.config.mts', 'export default {};');
-  const typed = await put(
-    'threadkeeper.config.ts',
-    'const replicas: number = 5;\nexport default { ensemble: { replicas } };\n',
-  );
-  await put('package.json', '{"type":"module"}');
-  assert.ok(path);
-  const strips = 'typescript' in process.features && process.features.typescript !== false;
-  if (strips) {
-    assert.equal((await readConfigFile(typed))?.content, { ensemble: { replicas: 5 } });
-    return;
-  }
-  await assert.rejects(
-    readConfigFile(typed),
-    (error: unknown) => error instanceof ConfigError && /Node\.js 22\.18/.test(error.message),
-  );
 });
 
 find('a changed module is read again with isAgain', async () => {
