@@ -25,16 +25,14 @@ const config = {
 
 /** Prints the events that this group has not seen yet, up to one of this type for this znode. */
 async function show(runtime: Runtime, until: string): Promise<void> {
-  const consumer = await runtime.consumer('stock-changes', { group: 'shop' });
+  await using consumer = await runtime.consumer('stock-changes', { group: 'shop', ack: 'manual' });
   for (let isLast = false; !isLast;) {
-    const deliveries = (await consumer.pull()) ?? [];
-    for (const { event } of deliveries) {
+    for (const { event, ack } of (await consumer.pull()) ?? []) {
       console.log(event.type, JSON.stringify(event.data));
       isLast ||= `${event.type} ${event.subject}` === until;
+      await ack();
     }
-    await consumer.settle(deliveries);
   }
-  await consumer.close();
 }
 
 const morning = await start({ config });

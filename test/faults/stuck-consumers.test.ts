@@ -124,9 +124,9 @@ t(
     const released = new Promise<void>((resolve) => (release = resolve));
     cleanups.unshift(release);
     for (const [group, reader] of roles) reader.consume('orders', { group }, () => released).subscribe();
-    const loop = (await web.consumer('orders', { group: 'loop' }))[Symbol.asyncIterator]();
-    await loop.next();
-    void released.then(() => loop.next());
+    const loop = (await web.consumer('orders', { group: 'loop', ack: 'manual' }))[Symbol.asyncIterator]();
+    const { value: first } = await loop.next();
+    void released.then(first.ack).then(() => loop.next());
     const full = await web.consumer('orders', { group: 'full', ack: 'manual', unackedMax: 1 });
     full.deliveries$.subscribe(({ ack }) => void released.then(ack));
     roles.push(['loop', web, web], ['full', web, web]);

@@ -115,7 +115,7 @@ async function checkEvents(today: Runtime, compared: (line: string) => string): 
 
 async function checkWork(today: Runtime): Promise<void> {
   const rest: string[] = [];
-  const billing = await today.consumer('orders', { group: 'billing' });
+  const billing = await today.consumer('orders', { group: 'billing', ack: 'manual' });
   while (rest.length + old.settled.length < 40) {
     rest.push(...((await billing.pull()) ?? []).map(({ event }) => event.id));
   }

@@ -54,7 +54,7 @@ async function letterOfLargeEvent(name: string) {
       { type: 'good', partitionkey: 'ada' },
     ]);
     await eventually(() => handled.length > 0, { withinMs: 90_000 });
-    const reader = await runtime.consumer(`${name}.dead-letters`, { group: 'test' });
+    const reader = await runtime.consumer(`${name}.dead-letters`, { group: 'test', ack: 'manual' });
     const [stored] = (await reader.pull(1)) ?? [];
     await reader.close();
     return stored && deadLetterIn(stored.event);

@@ -119,7 +119,7 @@ changes('dead letters are found by their cause, and redriven or discarded', asyn
 });
 
 changes('a group goes on where it is sent', async () => {
-  const consumer = await served.runtime.consumer('orders', { group: 'billing', from: 'end' });
+  const consumer = await served.runtime.consumer('orders', { group: 'billing', from: 'end', ack: 'manual' });
   await eventually(() => consumer.partitions.length === 1);
   assert.is(consumer.lag, 0);
   const page = await open('groups?topic=orders&group=billing');

@@ -175,10 +175,13 @@ t("the options of a run's start, which its type spreads, are checked too", async
 });
 
 t('an invalid position is refused, and moves no group', async () => {
-  const consumer = await runtime.consumer('positions', { group: 'reader' });
+  const consumer = await runtime.consumer('positions', { group: 'reader', ack: 'manual' });
   for (const place of [new Date(), 'earliest', { time: 5 }, { offset: 1, partition: 0 }, { timeMs: Number.NaN }]) {
     await assert.rejects(consumer.seek(unchecked(place)), /seek: expected "start", "end"/);
-    await assert.rejects(runtime.consumer('positions', unchecked({ group: 'new', from: place })), /from: expected/);
+    await assert.rejects(
+      runtime.consumer('positions', unchecked({ group: 'new', from: place, ack: 'manual' })),
+      /from: expected/,
+    );
     assert.throws(
       () => runtime.consume('positions', unchecked<never>({ group: 'new', from: place }), run),
       /from: expected/,

@@ -352,11 +352,11 @@ t("a consumer in a pipeline's group is a warning, and refused under strict, whic
   const { configOf, restart, reload, a, b, topic } = await newLife();
   const pipeline = { name: a, topic, handler: plain };
   await restart(configOf([pipeline], { strict: false }));
-  await (await now().consumer(topic, { group: a })).close();
+  await (await now().consumer(topic, { group: a, ack: 'manual' })).close();
   assert.match(lines.join('\n'), `takes events of topic ${topic} away from pipeline ${a}`);
   await reload(configOf([pipeline]));
-  await assert.rejects(now().consumer(topic, { group: a }), /give it another group/);
-  const consumer = await now().consumer(topic, { group: b });
+  await assert.rejects(now().consumer(topic, { group: a, ack: 'manual' }), /give it another group/);
+  const consumer = await now().consumer(topic, { group: b, ack: 'manual' });
   await assert.rejects(reload(configOf([pipeline, { ...pipeline, name: b }])), new RegExp(`would share group ${b}`));
   await consumer.close();
 });

@@ -112,7 +112,7 @@ remotely('a consumer gets what it had not acknowledged, after a restart of eithe
   await remote.close();
   remote = await connect();
   const rest = await firstValueFrom(
-    (await remote.consumer(payments, { group: 'report', ack: 'auto' })).deliveries$.pipe(take(20), toArray()),
+    (await remote.consumer(payments, { group: 'report', ack: 'manual' })).deliveries$.pipe(take(20), toArray()),
   );
   assert.equal(sorted([...saved, ...rest.map(({ event }) => event.data.euros)]), range(0, 60));
 });
@@ -122,7 +122,7 @@ remotely('a consumer continues at the place that it seeks', async () => {
     'payments',
     range(0, 5).map((data) => ({ type: 'paid', partitionkey: 'ada', data })),
   );
-  const consumer = await remote.consumer('payments', { group: 'report' });
+  const consumer = await remote.consumer('payments', { group: 'report', ack: 'manual' });
   const seen: unknown[] = [];
   for await (const { event } of consumer) {
     if (seen.push(event.data) === 2) await consumer.seek('start');
@@ -165,7 +165,7 @@ remotely('errors have the classes that they have in the process, and fail only t
     EventDataError,
   );
   assert.instance(await failureOf(remote.publish('nowhere', paid(1))), RangeError);
-  assert.instance(await failureOf(remote.consumer('nowhere', { group: 'report' })), RangeError);
+  assert.instance(await failureOf(remote.consumer('nowhere', { group: 'report', ack: 'manual' })), RangeError);
   assert.instance(await failureOf(lastValueFrom(remote.events('nowhere'))), RangeError);
 });
 
@@ -194,13 +194,17 @@ remotely('a plain record keeps its bytes when it is published, observed, consume
   const expected = { key, value, headers, textHeaders: { tag: 'a' }, timestamp: 5 };
   const observed = (await observing).find(({ type }) => type !== 'ordinary');
   assert.equal(recordOf(unchecked(observed)), expected);
-  for await (const { event, partition } of await remote.consumer('payments', { group: 'copy', from: 'start' })) {
+  for await (const { event, partition } of await remote.consumer('payments', {
+    group: 'copy',
+    from: 'start',
+    ack: 'manual',
+  })) {
     if (event.type === 'ordinary') continue;
     assert.equal([recordOf(event), partition], [expected, 2]);
     await remote.publish('visits', event);
     break;
   }
-  for await (const { event } of await runtime.consumer('visits', { group: 'check', from: 'start' })) {
+  for await (const { event } of await runtime.consumer('visits', { group: 'check', from: 'start', ack: 'manual' })) {
     assert.equal(recordOf(event), expected);
     break;
   }
@@ -208,7 +212,7 @@ remotely('a plain record keeps its bytes when it is published, observed, consume
 
 remotely('a request keeps the value and the headers of its plain record', async () => {
   await remote.request('visits', plainRecord({ key: 'ada', value: '{"n": 1.0}', headers: { tag: 'a' } }));
-  for await (const { event } of await runtime.consumer('visits', { group: 'check', from: 'start' })) {
+  for await (const { event } of await runtime.consumer('visits', { group: 'check', from: 'start', ack: 'manual' })) {
     assert.equal([String(recordOf(event).value), recordOf(event).textHeaders.tag], ['{"n": 1.0}', 'a']);
     break;
   }

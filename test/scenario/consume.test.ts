@@ -186,7 +186,8 @@ for (const kind of ['consume', 'a loop'])
       await web.publish('audit', { type: 'saved' });
     };
     const loop = async () => {
-      for await (const { event } of await web.consumer(topic, { group: 'g' })) await work(event);
+      for await (const { event, ack } of await web.consumer(topic, { group: 'g', ack: 'manual' }))
+        await work(event).then(ack);
     };
     const ended = kind === 'consume' ? web.consume(topic, { group: 'g' }, work).forEach(() => {}) : loop();
     await eventually(() => started.length === 10);
@@ -206,7 +207,7 @@ t('after stopTimeoutMs, a stop aborts the work and says so, and the group gets i
   const signals: AbortSignal[] = [];
   const hang = (_: unknown, { signal }: { signal: AbortSignal }) => new Promise(() => signals.push(signal));
   const ended = worker.consume(topic, { group: 'g', stopTimeoutMs: 20 }, hang).forEach(() => {});
-  await (await worker.consumer(topic, { group: 'other', stopTimeoutMs: 20 })).pull();
+  await (await worker.consumer(topic, { group: 'other', stopTimeoutMs: 20, ack: 'manual' })).pull();
   await eventually(() => signals.length === 1);
   assert.is(await worker.stop(), false);
   await ended;

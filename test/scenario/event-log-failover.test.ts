@@ -78,7 +78,7 @@ class Reader {
   }
 
   async readAll(count: () => number | null): Promise<void> {
-    const consumer = await this.#runtime.consumer('orders', { group: 'readers' });
+    const consumer = await this.#runtime.consumer('orders', { group: 'readers', ack: 'manual' });
     const done = eventually(() => this.#isDone(count), { withinMs: 280_000 });
     done.catch(() => undefined);
     while (this.#isDone(count) === null) {

@@ -3,7 +3,6 @@ import type { Delivery } from '../../core/events/contracts.ts';
 import { TOPIC_DEFAULTS } from '../../core/events/topics/topic-settings.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { type EventRuntimeOptions, numbered, numberOf, startEventRuntime } from '../support/event-runtime.ts';
-import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -22,7 +21,7 @@ async function begin(options: EventRuntimeOptions): Promise<Runtime> {
 
 /** Reads until so many events have come, settles them, leaves. */
 async function consume(runtime: Runtime, topic: string, group: string, count: number): Promise<readonly Delivery[]> {
-  const consumer = await runtime.consumer(topic, { group });
+  const consumer = await runtime.consumer(topic, { group, ack: 'manual' });
   const deliveries: Delivery[] = [];
   while (deliveries.length < count) {
     const pulled = await consumer.pull(count - deliveries.length);
@@ -100,8 +99,8 @@ t('every group sees every event; the members of one share them', async () => {
   const runtime = await begin({ topics: { orders: { partitions: 4 } } });
   await runtime.publish('orders', numbered(0, 200, 40));
   const [a, b] = await Promise.all([
-    runtime.consumer('orders', { group: 'shared' }),
-    runtime.consumer('orders', { group: 'shared' }),
+    runtime.consumer('orders', { group: 'shared', ack: 'manual' }),
+    runtime.consumer('orders', { group: 'shared', ack: 'manual' }),
   ]);
   const shares = [new Set<number>(), new Set<number>()];
   const seen = new Set<number>();
@@ -110,6 +109,7 @@ t('every group sees every event; the members of one share them', async () => {
       for await (const delivery of consumer) {
         shares[index]?.add(delivery.partition);
         seen.add(numberOf(delivery));
+        void delivery.ack();
         if (seen.size === 200) await Promise.all([a.close(), b.close()]);
       }
     }),
@@ -126,32 +126,34 @@ t('every group sees every event; the members of one share them', async () => {
 t('the event at which a consumer loop was left comes first in the next loop', async () => {
   const runtime = await begin({ topics: { orders: {} } });
   await runtime.publish('orders', numbered(0, 10, 3));
-  const consumer = await runtime.consumer('orders', { group: 'g' });
+  const consumer = await runtime.consumer('orders', { group: 'g', ack: 'manual' });
   const seen: number[] = [];
   for (const last of [3, 9]) {
     for await (const delivery of consumer) {
       seen.push(numberOf(delivery));
       if (numberOf(delivery) === last) break;
+      await delivery.ack();
     }
   }
   assert.equal(seen, [0, 1, 2, 3, 3, 4, 5, 6, 7, 8, 9]);
   assert.is(consumer.lag, 1);
 });
 
-t('each event of a loop is settled when the next one is asked for, however long that takes', async () => {
+t('an event of a loop is settled by its ack, and not when the next one is asked for', async () => {
   const runtime = await begin({ topics: { orders: {} } });
   await runtime.publish('orders', numbered(0, 10, 3));
-  const consumer = await runtime.consumer('orders', { group: 'g' });
+  const consumer = await runtime.consumer('orders', { group: 'g', ack: 'manual' });
   for await (const delivery of consumer) {
-    await eventually(() => consumer.lag === 10 - numberOf(delivery));
+    if (numberOf(delivery) < 2) await delivery.ack();
     if (numberOf(delivery) === 5) break;
   }
+  assert.is(consumer.lag, 8);
 });
 
 t('a group seeks to the end, to an offset and to a time, and a topic that is not there is an error', async () => {
   const runtime = await begin({ topics: { orders: {} } });
   await runtime.publish('orders', numbered(0, 20, 3));
-  const consumer = await runtime.consumer('orders', { group: 'g', from: 'end' });
+  await using consumer = await runtime.consumer('orders', { group: 'g', from: 'end', ack: 'manual' });
   await consumer.seek({ offset: 15 });
   assert.equal((await consumer.pull(100))?.map(numberOf), [15, 16, 17, 18, 19]);
   await consumer.seek({ timeMs: 0 });
@@ -160,7 +162,7 @@ t('a group seeks to the end, to an offset and to a time, and a topic that is not
   assert.is(consumer.lag, 0);
   await runtime.publish('orders', numbered(20, 1, 3));
   assert.equal((await consumer.pull(100))?.map(numberOf), [20]);
-  await assert.rejects(runtime.consumer('orderz', { group: 'g' }), /there is no topic orderz/);
+  await assert.rejects(runtime.consumer('orderz', { group: 'g', ack: 'manual' }), /there is no topic orderz/);
 });
 
 t.run();

@@ -89,11 +89,12 @@ t('a topic is the same for programs of the runtime and for Kafka clients', async
   assert.is(await write(client, 'orders', '{"item":"tea"}'), KafkaErrorCode.none);
   await runtime.publish('orders', [{ type: 'order', data: { item: 'milk' } }]);
   assert.equal(await read(client, 'orders'), ['{"item":"tea"}', '{"item":"milk"}']);
-  const consumer = await runtime.consumer('orders', { group: 'kitchen' });
+  const consumer = await runtime.consumer('orders', { group: 'kitchen', ack: 'manual' });
   opened.push(consumer);
   const seen: unknown[] = [];
-  for await (const { event } of consumer) {
+  for await (const { event, ack } of consumer) {
     seen.push(event.data);
+    await ack();
     if (seen.length === 2) break;
   }
   assert.equal(seen, [{ item: 'tea' }, { item: 'milk' }]);

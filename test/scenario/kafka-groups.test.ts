@@ -105,7 +105,7 @@ t('a Kafka client and a consumer of the runtime share a group', async () => {
   await eventually(async () => (await log.groups('orders'))[0]?.lag === 0); // it has committed them
 
   const byRuntime = new Seen();
-  const consumer = await opened.consumer('orders', { group: 'kitchen' });
+  const consumer = await opened.consumer('orders', { group: 'kitchen', ack: 'manual' });
   const handling = handle(consumer, byRuntime);
   await eventually(() => consumer.partitions.length === PARTITIONS / 2);
   await has(PARTITIONS / 2);

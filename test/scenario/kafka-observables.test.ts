@@ -105,7 +105,7 @@ t('a consumer commits only what it acknowledges, and its group continues after a
   await ended;
   await startWorker();
   const remote = await connectRuntime(`http://127.0.0.1:${ports[1]}`, { log });
-  const next = await remote.consumer(orders, { group: 'report', ack: 'auto' });
+  const next = await remote.consumer(orders, { group: 'report', ack: 'manual' });
   const rest = await firstValueFrom(next.deliveries$.pipe(take(30), toArray()));
   assert.equal(
     sorted(rest.map(({ event }) => event.data)),
@@ -122,7 +122,7 @@ t('a new group begins at the end, at an offset or at a time', async () => {
   await broker.publish(orders, range(0, 5).map(ofAda));
   const places = ['end', { offset: 3 }, { timeMs: 0 }, { timeMs: Date.now() + 3_600_000 }] as const;
   const consumers = await Promise.all(
-    places.map((from, at) => worker.consumer(orders, { group: `from-${at}`, from, ack: 'auto' })),
+    places.map((from, at) => worker.consumer(orders, { group: `from-${at}`, from, ack: 'manual' })),
   );
   await broker.publish(orders, ofAda(5));
   const firsts = await Promise.all(consumers.map((consumer) => firstValueFrom(consumer.deliveries$)));
@@ -134,7 +134,7 @@ t('a new group begins at the end, at an offset or at a time', async () => {
 
 t('members share a topic, whatever else their group reads, and a seek moves them all', async () => {
   const topics = [orders, orders, shipped];
-  const members = await Promise.all(topics.map((topic) => worker.consumer(topic, { group: 'shared', ack: 'auto' })));
+  const members = await Promise.all(topics.map((topic) => worker.consumer(topic, { group: 'shared', ack: 'manual' })));
   await eventually(
     () =>
       members
@@ -144,9 +144,10 @@ t('members share a topic, whatever else their group reads, and a seek moves them
   );
   const counts = range(0, 30).map(() => 0);
   for (const member of members)
-    member.deliveries$.subscribe(({ event }) =>
-      counts.splice(Number(event.data), 1, Number(counts[Number(event.data)]) + 1),
-    );
+    member.deliveries$.subscribe(({ event, ack }) => {
+      counts.splice(Number(event.data), 1, Number(counts[Number(event.data)]) + 1);
+      void ack();
+    });
   await broker.publish(orders, range(0, 30).map(order));
   await eventually(() => counts.every((count) => count === 1));
   await members[0]?.seek('start');

@@ -148,9 +148,12 @@ export function testPositions(t: ReturnType<typeof suite>, brokers: string): voi
     const before = await startApp('app', [merging], 'log');
     await before.publish('calls', { type: 'old', partitionkey: 'ada' });
     await before.publish('calls', { type: 'new', partitionkey: 'ada' });
-    const consumer = await before.consumer('calls', { group: 'mail' });
+    const consumer = await before.consumer('calls', { group: 'mail', ack: 'manual' });
     // The event at which the loop ends is not done.
-    for await (const { event } of consumer) if (event.type === 'new') break;
+    for await (const { event, ack } of consumer) {
+      if (event.type === 'new') break;
+      await ack();
+    }
     await consumer.close();
     assert.is(await totalOf(before, 'bill'), 2);
     const move = ['events', 'move', '--all', '--to', `kafka://${brokers}?prefix=${prefix}`];

@@ -324,8 +324,8 @@ t('after --abort, consumers go on with the events that the move has held back', 
   await moveAll('log');
   const got: unknown[] = [];
   app.consume('orders', { group: 'books' }, ({ data }) => got.push(data)).subscribe();
-  const consumer = await app.consumer('orders', { group: 'audit', ack: 'auto' });
-  consumer.deliveries$.subscribe(({ event }) => got.push(event.data));
+  const consumer = await app.consumer('orders', { group: 'audit', ack: 'manual' });
+  consumer.deliveries$.subscribe(({ event, ack }) => got.push(event.data) && ack());
   await moveAll('log');
   assert.equal(got, []);
   assert.match(await events('move', '--abort'), /^0 /);
@@ -604,7 +604,7 @@ t('schemas are copied on request, and topics that only clients use move too', as
   assert.equal(await (await fetch(`${cluster.registryUrl}/subjects`)).json(), ['orders-value']);
   await restart('kafka');
   await assert.rejects(app.publish('clicks', event('ada')), /topic clicks has moved to kafka:/);
-  await assert.rejects(app.consumer('clicks', { group: 'g' }), /has moved/);
+  await assert.rejects(app.consumer('clicks', { group: 'g', ack: 'manual' }), /has moved/);
   assert.match(await events('topics'), /^clicks +moved to kafka:/m);
 });
 
@@ -795,7 +795,7 @@ t('a move back accepts what an erase on Kafka took from the old copy, and does n
   await count('bob', 4);
   assert.equal([calls.length, await app.stateOf('counter', 'ada')], [7, undefined]);
   assert.match(await events('tail', 'orders', '--from', 'start'), /^0 ([^\n]*"bob"\n){4}$/);
-  const consumer = await app.consumer('orders', { group: 'audit', ack: 'auto' });
+  const consumer = await app.consumer('orders', { group: 'audit', ack: 'manual' });
   assert.is((await firstValueFrom(consumer.deliveries$)).offset, 3);
   await consumer.close();
 });

@@ -71,7 +71,7 @@ observables(
     await first.close();
     await ended;
     assert.ok(got.length <= 13);
-    const second = await runtime.consumer('orders', { group: 'report', ack: 'auto' });
+    const second = await runtime.consumer('orders', { group: 'report', ack: 'manual' });
     const rest = await firstValueFrom(second.deliveries$.pipe(take(97), toArray()));
     assert.equal(
       rest.map(({ event }) => event.data),
@@ -105,26 +105,20 @@ observables('a typed consumer stops at an event that does not match, unless onIn
     [100, 'x', 300].map((cents) => ({ type: 'order', data: { cents } })),
   );
   const seen: unknown[] = [];
-  const strict = await runtime.consumer(orders, { group: 'report', ack: 'auto' });
+  const strict = await runtime.consumer(orders, { group: 'report', ack: 'manual' });
   const error = await strict.deliveries$
-    .forEach(({ event }) => void seen.push(event.data.euros))
+    .forEach(({ event, ack }) => void (seen.push(event.data.euros) && ack()))
     .catch((thrown: unknown) => thrown);
   assert.ok(error instanceof EventDataError);
   assert.match(error.message, /offset 1 of partition 0 .* \(set onInvalid to skip it\)$/);
   await strict.close();
   const lenient = await runtime.consumer(orders, {
     group: 'report',
-    ack: 'auto',
+    ack: 'manual',
     onInvalid: (_, { event }) => seen.push(event.data),
   });
   seen.push((await firstValueFrom(lenient.deliveries$)).event.data.euros);
   assert.equal(seen, [1, { cents: 'x' }, 3]);
-});
-
-observables('a misspelled ack is refused', async () => {
-  await run('log');
-  const options = JSON.parse('{ "group": "report", "ack": "manually" }');
-  assert.match(await runtime.consumer('orders', options).then(String, String), 'ack: expected "auto" or "manual"');
 });
 
 observables.run();

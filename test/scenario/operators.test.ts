@@ -114,7 +114,7 @@ t('partitions that go to another member and come back bring their state with the
   const reader = await begin([{ use: testPlugin('counting-operator') }]);
   await reader.publish('in', numbered(200));
   await untilHandled(reader);
-  const guest = await reader.consumer('in', { group: 'p' });
+  const guest = await reader.consumer('in', { group: 'p', ack: 'manual' });
   await eventually(() => guest.partitions.length === 2, WITHIN);
   await guest.close();
   await reader.publish(

@@ -441,8 +441,11 @@ t('consume says why it cannot read a topic that exists', async () => {
   const topics = { sales: { propagator: new SmallBroker().plugin() }, clicks: { propagator: 'memory' } };
   const runtime = await start({ config: { ensemble, topics }, log: () => {} });
   try {
-    await assert.rejects(runtime.consumer('sales', { group: 'g' }), /its propagator has no external.join/);
-    await assert.rejects(runtime.consumer('clicks', { group: 'g' }), /it is in memory/);
+    await assert.rejects(
+      runtime.consumer('sales', { group: 'g', ack: 'manual' }),
+      /its propagator has no external.join/,
+    );
+    await assert.rejects(runtime.consumer('clicks', { group: 'g', ack: 'manual' }), /it is in memory/);
   } finally {
     await runtime.close();
   }

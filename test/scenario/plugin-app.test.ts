@@ -77,7 +77,7 @@ t('lock and consumer work in a topology', async () => {
   const { topology, app } = await topologyWith();
   assert.is(await app.lock('/lock', () => 'held'), 'held');
   await topology.publish('keep', eventOf(1));
-  const consumer = await app.consumer('keep', { group: 'mine' });
+  const consumer = await app.consumer('keep', { group: 'mine', ack: 'manual' });
   assert.is((await consumer[Symbol.asyncIterator]().next()).value?.event.data, 1);
   await consumer.close();
 });

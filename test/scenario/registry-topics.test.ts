@@ -105,7 +105,7 @@ t('what you publish is encoded; handlers, consumers and observables get the valu
     (await stored('orders')).map(({ value }) => value),
     [FRAME],
   );
-  const consumer = await runtime.consumer('orders', { group: 'report', from: 'start' });
+  await using consumer = await runtime.consumer('orders', { group: 'report', from: 'start', ack: 'manual' });
   assert.equal(
     (await consumer.pull())?.map(({ event }) => event.data),
     [TEA],

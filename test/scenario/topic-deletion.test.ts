@@ -45,7 +45,7 @@ t(
 
     const second = await begin(false);
     const log = await second.eventLog();
-    const consumer = await second.consumer('orders', { group: 'check' });
+    const consumer = await second.consumer('orders', { group: 'check', ack: 'manual' });
     await consumer.settle((await consumer.pull()) ?? []);
     await consumer.close();
     await log.deleteTopic('orders');
@@ -58,7 +58,7 @@ t(
 
     const third = await begin(true);
     await third.publish('orders', numbered(1000, 3, 3));
-    const again = await third.consumer('orders', { group: 'check' });
+    const again = await third.consumer('orders', { group: 'check', ack: 'manual' });
     const seen: unknown[] = [];
     while (seen.length < 3) seen.push(...((await again.pull()) ?? []).map(({ event }) => event.data));
     assert.equal(seen.toSorted(), [1000, 1001, 1002]);

@@ -68,12 +68,13 @@ t('an interrupted replay continues after a restart and publishes each event once
   const third = await begin([SOURCE, replay({ speed: 'max' })]);
   await eventually(async () => (await visibleIn(third, 'orders-again')) === EVENTS);
   await eventually(() => third.pipelines.status().pipelines.some(({ generator }) => generator === 'ended'));
-  const consumer = await third.consumer('orders-again', { group: 'check' });
+  const consumer = await third.consumer('orders-again', { group: 'check', ack: 'manual' });
   const byKey = new Map<string, number[]>();
   const marks = new Set<unknown>();
   for (let seen = 0; seen < EVENTS;) {
     const pulled = (await consumer.pull()) ?? [];
     seen += pulled.length;
+    await consumer.settle(pulled);
     for (const { key, event } of pulled) {
       byKey.set(key ?? '', [...(byKey.get(key ?? '') ?? []), Number(event.data)]);
       marks.add(event.replayof);

@@ -59,7 +59,7 @@ async function end(): Promise<void> {
 /** All events of the topic, once there are at least so many. */
 async function events(of: Runtime, atLeast: number): Promise<readonly CloudEvent[]> {
   const group = `check${Math.random()}`;
-  const consumer = await of.consumer('changes', { group });
+  const consumer = await of.consumer('changes', { group, ack: 'manual' });
   const seen: CloudEvent[] = [];
   while (seen.length < atLeast) seen.push(...((await consumer.pull()) ?? []).map(({ event }) => event));
   await consumer.close();

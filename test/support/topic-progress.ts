@@ -94,7 +94,7 @@ export async function readVisible(
   topic: string,
   take: (delivery: Delivery) => void,
 ): Promise<number> {
-  const consumer = await runtime.consumer(topic, { group: `check-${topic}` });
+  const consumer = await runtime.consumer(topic, { group: `check-${topic}`, ack: 'manual' });
   await consumer.seek('start');
   let read = 0;
   while (consumer.lag > 0) {

@@ -345,13 +345,14 @@ export class Runtime extends CoordinatedOperations {
 
   /**
    * Consumes a topic of the event log or of Kafka as a member of a group, as an async iterable or an observable. Members share the
-   * partitions. Delivery is at least once: see `EventConsumer`.
+   * partitions. It commits only what you acknowledge: see `EventConsumer`.
+   * @throws TypeError without `ack: 'manual'`
    * @throws RangeError for an unknown topic, and under `strict` for the group of a pipeline that reads the topic
    */
-  async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
+  async consumer<Topic extends TopicRef>(
     topic: Topic,
-    options: ConsumerOptions & { readonly ack?: Ack },
-  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+    options: ConsumerOptions,
+  ): Promise<EventConsumer<DeliveryOf<Topic>>> {
     checkConsumerOptions(options);
     const { EventConsumer } = await import('../../events/topics.ts');
     const join = () => this.#parts.topics.joinGroup(topicName(topic), options);

@@ -21,7 +21,7 @@ const MISTAKES: Readonly<Record<string, readonly [string, string]>> = {
   'batch-unknown-field': ['data.lines.length', 'data.rows.length'],
   'events-unknown-field': ['data.to.trim()', 'data.from.trim()'],
   'consumer-unknown-field': ['data.tone.trim()', 'data.mood.trim()'],
-  'consumer-ack-without-manual': [", ack: 'manual'", ''],
+  'consumer-ack-without-manual': ["'report', ack: 'manual'", "'report'"],
   'request-wrong-data': ["'ask', data: { kind: 'paid' }", "'ask', data: { kind: 'lost' }"],
   'request-unknown-reply': ['.price.toFixed()', '.cost.toFixed()'],
   'state-read': ['state.open > 9', 'state.closed > 9'],

@@ -65,7 +65,7 @@ export async function program(runtime: Runtime): Promise<void> {
   runtime.events(mail).subscribe(({ data }) => data.to.trim());
   const manual = await runtime.consumer(audit, { group: 'report', ack: 'manual' });
   manual.deliveries$.subscribe(({ event, ack }) => event.data.count > 0 && ack());
-  for await (const { event } of await runtime.consumer(mail, { group: 'post' })) event.data.tone.trim();
+  for await (const { event } of await runtime.consumer(mail, { group: 'post', ack: 'manual' })) event.data.tone.trim();
 }
 
 /** Compiles only while both have the same signatures. */

@@ -58,7 +58,7 @@ const CALLS: Record<string, (...args: never[]) => Promise<unknown>> = {
     for (const sink of (await starting).pipelines.services.requests.sinks()) sink.pause();
   },
   async consumeOne(topic: string, group: string) {
-    const consumer = await (await starting).consumer(topic, { group });
+    const consumer = await (await starting).consumer(topic, { group, ack: 'manual' });
     for await (const _ of consumer) break;
     await consumer.close();
   },

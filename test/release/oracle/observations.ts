@@ -99,7 +99,8 @@ async function readTopic(
   const seen: Observation[] = [];
   const moves = new Map<number, number>();
   let lastMarks = 0;
-  for await (const { event, partition, key } of await app.consumer(topic, { group: 'oracle' })) {
+  for await (const { event, partition, key, ack } of await app.consumer(topic, { group: 'oracle', ack: 'manual' })) {
+    void ack();
     if (event.type === MARK) {
       moves.set(partition, Number(event.data));
       if (event.data === lastMove && ++lastMarks === MARK_KEYS.length) break;

@@ -99,7 +99,7 @@ const REQUESTS = {
     async function* ({ topic: name, group, ...given }, { host, signal }) {
       if (host.consumers.isEnding) return yield STOPPING;
       const set = Object.entries(given).filter(([, value]) => value !== undefined);
-      yield* withHeartbeats(deliveriesOf(host, name, { ...Object.fromEntries(set), group }, signal));
+      yield* withHeartbeats(deliveriesOf(host, name, { ...Object.fromEntries(set), group, ack: 'manual' }, signal));
     },
   ),
   'runtime.ack': answered('traffic', { member, numbers: list(count()) }, (params) =>
@@ -127,7 +127,7 @@ const REQUESTS = {
       outcomeOf(async () => {
         const found = MEMBERS.get(params.member ?? '')?.source;
         // A client that has just lost its connection is no member.
-        const consumer = found ?? (await host.consumer(params.topic, { group: params.group }));
+        const consumer = found ?? (await host.consumer(params.topic, { group: params.group, ack: 'manual' }));
         await consumer.seek(params.to, params.partition).finally(() => found ?? consumer.close());
       }),
   ),

@@ -137,11 +137,8 @@ class AppOfPlugin extends CoordinatedOperations {
   }
 
   /** Like `Runtime.consumer`. */
-  consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
-    topic: Topic,
-    options: ConsumerOptions & { readonly ack?: Ack },
-  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
-    return this.#gate.call(() => this.#target.topics.consumer<Topic, Ack>(topic, options));
+  consumer<Topic extends TopicRef>(topic: Topic, options: ConsumerOptions): Promise<EventConsumer<DeliveryOf<Topic>>> {
+    return this.#gate.call(() => this.#target.topics.consumer(topic, options));
   }
 
   /** Like `App.client`. */

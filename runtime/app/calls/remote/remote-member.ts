@@ -13,8 +13,6 @@ import { monotonicMs } from '../../../kit/clock.ts';
 import { type HttpLink, RuntimeConnectionError } from '../link/http-link.ts';
 import { type DeliveriesPiece, type MemberStatus, type Outcome, valueIn } from '../link/messages.ts';
 
-/** How many deliveries a consumer with `ack: 'auto'` is sent ahead of its commits. */
-const AHEAD_MAX = 4096;
 const RETRY_MS = 100;
 const HEARTBEATS_PER_SESSION = 3;
 const LEAVE_WITHIN_MS = 2000;
@@ -67,7 +65,7 @@ export class RemoteMember implements DeliverySource {
   #isClosed = false;
 
   constructor(link: HttpLink, topic: string, options: ConsumerOptions, isEarly?: () => Promise<boolean>) {
-    const { group, from, prefetchBytes, ack, unackedMax = ack === 'manual' ? undefined : AHEAD_MAX } = options;
+    const { group, from, prefetchBytes, unackedMax } = options;
     this.#link = link;
     this.#names = { topic, group };
     let onJoined = (): void => {};

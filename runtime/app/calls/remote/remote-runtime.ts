@@ -303,10 +303,10 @@ export class RemoteRuntime extends CoordinatedOperations {
   }
 
   /** Like `Runtime.consumer`. After a reconnect, it rejoins the group and receives the uncommitted events again. */
-  async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
+  async consumer<Topic extends TopicRef>(
     topic: Topic,
-    options: ConsumerOptions & { readonly ack?: Ack },
-  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+    options: ConsumerOptions,
+  ): Promise<EventConsumer<DeliveryOf<Topic>>> {
     checkConsumerOptions(options);
     await this.perform('hello', {});
     const join = () => this.#joinGroup(topicName(topic), options);

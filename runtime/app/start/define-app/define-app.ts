@@ -239,11 +239,8 @@ export class App extends CoordinatedOperations {
   }
 
   /** Like `Runtime.consumer`. */
-  consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
-    topic: Topic,
-    options: ConsumerOptions & { readonly ack?: Ack },
-  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
-    return this.guardCall(() => this.#with((runtime) => runtime.consumer<Topic, Ack>(topic, options)));
+  consumer<Topic extends TopicRef>(topic: Topic, options: ConsumerOptions): Promise<EventConsumer<DeliveryOf<Topic>>> {
+    return this.guardCall(() => this.#with((runtime) => runtime.consumer(topic, options)));
   }
 
   /** Like `RemoteRuntime.client`. */

@@ -27,17 +27,12 @@ export interface ConsumerOptions {
   /** How many bytes to prefetch. */
   readonly prefetchBytes?: number;
   /**
-   * `manual` commits a delivery when you call its `ack`. `auto` commits it when you take the next one. A loop has the default
-   * `auto`. A subscriber has to choose.
+   * Says that you call each delivery's `ack` when its work is done. Nothing else is committed. If you want no such duty, use `consume`.
    *
-   * After `close()`, a seek or a rebalance, `ack` commits nothing, so the group may get the event again. The event at
-   * which you leave a loop comes again too.
-   *
-   * With `auto`, the observable commits each event as it emits it, so a stop or a crash loses those that wait in an
-   * asynchronous operator.
+   * After `close()`, a seek or a rebalance, `ack` commits nothing, so the group may get the event again.
    */
-  readonly ack?: 'auto' | 'manual';
-  /** With `ack: 'manual'`, delivery pauses while this many events are unacknowledged. Default 256. */
+  readonly ack: 'manual';
+  /** Delivery pauses while this many events are unacknowledged. Default 256. */
   readonly unackedMax?: number;
   /**
    * How long a stop waits for the events that you are working on. Default 10,000.
@@ -81,12 +76,15 @@ export type ConsumeWork<Topic, Batch, Result> = (
 /** What `consume` emits: the value that your function resolves with, or the values of an observable that it returns. */
 export type ConsumeResult<Result> = Awaited<Result> extends Observable<infer Value> ? Value : Awaited<Result>;
 
-/** @throws TypeError, RangeError. A misspelled `ack` would otherwise commit events that were never handled. */
+/** @throws TypeError, RangeError. Without the option `ack`, a loop that never acknowledges would stall in silence. */
 export function checkConsumerOptions(options: ConsumerOptions): void {
   checkOptionNames('consumer', options, CONSUMER_OPTIONS);
-  const { ack = 'auto', unackedMax = PULL_MAX, stopTimeoutMs = 0 } = options;
-  if (ack !== 'auto' && ack !== 'manual')
-    throw new TypeError(`ack: expected "auto" or "manual", found ${JSON.stringify(ack)}`);
+  if (options?.ack !== 'manual')
+    throw new TypeError(
+      "consumer: it commits only what you acknowledge, so set ack: 'manual', and call each delivery's ack() after its work. " +
+        'Or use consume(), which commits when your function has ended',
+    );
+  const { unackedMax = PULL_MAX, stopTimeoutMs = 0 } = options;
   if (options.from !== undefined) checkPlace('from', options.from);
   checkWhole('unackedMax', unackedMax, [1, UNACKED_MAX]);
   checkWhole('stopTimeoutMs', stopTimeoutMs, [0, TIMER_MAX_MS]);

@@ -5,9 +5,8 @@
  *     const consumer = await runtime.consumer('orders', { group: 'billing', ack: 'manual' });
  *     for await (const { event, ack } of consumer) await bill(event).then(ack);
  *
- * With `ack: 'manual'`, only acknowledged deliveries are committed, and the next loop or subscription gets the others
- * first. Otherwise an event is settled when the loop asks for the next one, so only the event at which you left the
- * loop is redelivered.
+ * It commits only what you have acknowledged, because only your code knows when the work is done: a stream or an operator takes the
+ * next event long before that. The next loop or subscription gets the other events first.
  *
  * A stop ends the loops and completes the observable. Then it waits for the open deliveries: those that the program has got and not
  * settled. It does not wait for those of a loop or a subscriber that has left, because most of them will never be acknowledged.
@@ -39,18 +38,13 @@ export interface Acknowledgeable {
 }
 
 /** What a consumer of a topic delivers. */
-export type DeliveryOf<Topic, Ack = 'auto'> = Delivery & { readonly event: EventOf<Topic> } & (Ack extends 'manual'
-    ? Acknowledgeable
-    : unknown);
+export type DeliveryOf<Topic> = Delivery & { readonly event: EventOf<Topic> } & Acknowledgeable;
 
 /** A subscriber or a loop. */
 interface Reader {
   readonly closed: boolean;
 }
 
-const NO_ACK =
-  'needs the option ack for its observable, which cannot tell when your work has ended. Use consume(), which commits after the work. ' +
-  "Or set ack: 'manual' and call each delivery's ack(), or ack: 'auto' if the work is synchronous";
 const SECOND_READER =
   'refuses a second subscriber, because each would miss events. Operators such as partition subscribe twice: put share() before them';
 const DROPPED =
@@ -75,13 +69,10 @@ interface ConsumerParts {
 }
 
 /** A member of a consumer group. Iterate over its deliveries, or subscribe to `deliveries$`. */
-export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIterable<Item> {
+export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIterable<Item>, AsyncDisposable {
   readonly topic: string;
   readonly group: string;
-  /**
-   * The deliveries as a cold observable, for one subscriber at a time. It needs the option `ack`, because an observable cannot wait
-   * for its subscriber. Use `manual` for asynchronous work: `auto` commits an event as soon as `next` returns.
-   */
+  /** The deliveries as a cold observable, for one subscriber at a time. */
   readonly deliveries$: Observable<Item>;
   readonly #parts: ConsumerParts;
   #source: DeliverySource;
@@ -101,18 +92,13 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   readonly #unacked = new Set<Delivery>();
   /** The deliveries that the user's code has received and not settled. A stop waits for them. */
   readonly #open = new Set<Delivery>();
-  /** With `ack: 'auto'`: done, and not settled yet. */
-  readonly #handled: Delivery[] = [];
   #acks: Acks;
   readonly #stopping = new AbortController();
-  #turn: NodeJS.Immediate | undefined;
-  #handledCommit = Promise.resolve();
   #onRoom: (() => void) | null = null;
   #onIdle: (() => void) | null = null;
   #finishing: Promise<boolean> | null = null;
-  /** The present or last subscriber, or loop with `ack: 'manual'`. */
+  /** The present or last subscriber or loop. */
   #reader: Reader | null = null;
-  #seeks = 0;
   /** The delivery that the body of a loop works on, until it is reported as hanging. */
   #inLoop: { readonly delivery: Delivery; readonly beganMs: number } | null = null;
   #hasEnded = false;
@@ -142,8 +128,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
       );
       return () => this.#onLeft(subscriber);
     });
-    // Makes RxJS's `from(consumer)` use the observable. Otherwise `from` would use the iterator, and we would mistake it for a loop
-    // that finishes each event before it takes the next.
+    // Makes RxJS's `from(consumer)` use the observable, which takes nothing ahead for a subscriber that has left.
     Object.defineProperty(this, observable, { value: () => this.deliveries$ });
     this.#follow(source);
   }
@@ -178,17 +163,18 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     return this.#source.lag();
   }
 
-  /** Waits for events and returns 1 to `max` of them, or null once closed. You must `settle` them yourself. */
+  /**
+   * Waits for events and returns 1 to `max` of them, or null once closed. Acknowledge each, or pass them to `settle`: it also waits
+   * while `unackedMax` deliveries are unacknowledged.
+   */
   async pull(max: number = PULL_MAX): Promise<readonly Item[] | null> {
-    // Without a limit on unsettled deliveries, a program that settles none would fill the memory.
-    if (!this.#isManual) this.#open.clear();
     this.#readers.enter('pull');
     const pulled = await this.#take(max).finally(() => this.#readers.leave());
     for (const delivery of pulled ?? []) this.#open.add(delivery);
     return pulled;
   }
 
-  /** Commits these deliveries as consumed. */
+  /** Acknowledges these deliveries at once. */
   settle(deliveries: readonly Delivery[]): Promise<void> {
     for (const delivery of deliveries) {
       this.#unacked.delete(delivery);
@@ -203,13 +189,23 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   /** Moves the group to another position, in one partition or in all of them. */
   async seek(to: TopicPlace, partition?: number): Promise<void> {
     checkPlace('seek', to);
-    void this.#settleHandled();
-    this.#seeks += 1;
     await this.#source.seek(to, partition);
   }
 
-  [Symbol.asyncIterator](): AsyncGenerator<Item> {
-    return this.#isManual ? this.#untilAcked() : this.#settling();
+  [Symbol.asyncIterator](): AsyncIterableIterator<Item> {
+    const leaving = new AbortController();
+    const loop = this.#loop(leaving.signal);
+    return {
+      next: () => loop.next(),
+      // A stream reads ahead. A generator would let it end only with the next event, so its failure would show only then.
+      return: () => {
+        leaving.abort();
+        return loop.return(undefined);
+      },
+      [Symbol.asyncIterator]() {
+        return this;
+      },
+    };
   }
 
   /** Commits what was acknowledged, and leaves the group. Unsettled events go to the other members. Idempotent. */
@@ -219,9 +215,13 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     await (this.#away ?? this.#leaveGroup());
   }
 
+  /** Calls `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   async #leaveGroup(): Promise<void> {
-    if (this.#isManual) await this.#acks.settled();
-    else void this.#settleHandled();
+    await this.#acks.settled();
     await this.#source.close();
   }
 
@@ -245,10 +245,6 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     this.#follow(this.#source);
     // The reader may have left again meanwhile.
     this.#readers.watch();
-  }
-
-  get #isManual(): boolean {
-    return this.#parts.options.ack === 'manual';
   }
 
   #warn(text: string): void {
@@ -279,7 +275,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     throw new TypeError(`consumer ${this.group} of topic ${this.topic} ${text}`);
   }
 
-  /** With `ack: 'manual'`, the new reader starts with what the last one has not acknowledged. */
+  /** The new reader starts with what the last one has not acknowledged. */
   async #begin(reader: Reader): Promise<void> {
     // An operator may subscribe again just before it unsubscribes.
     await Promise.resolve();
@@ -288,16 +284,12 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     this.#reader = reader;
     // A second subscriber is refused before the first gets anything. And `retry()` does not block the thread while an event fails.
     await nextTurn();
-    if (this.#isManual && !reader.closed) this.#left = [...this.#unacked] as Item[]; // `#deliver` made them
-  }
-
-  #countLeft(): void {
-    this.#readers.leave();
-    if (!this.#hasEnded) this.#readers.watch();
+    if (!reader.closed) this.#left = [...this.#unacked] as Item[]; // `#deliver` made them
   }
 
   #onLeft(reader: Reader): void {
-    this.#countLeft();
+    this.#readers.leave();
+    if (!this.#hasEnded) this.#readers.watch();
     if (reader !== this.#reader || this.#stopping.signal.aborted) return;
     for (const delivery of this.#open) this.#leftOpen.add(delivery);
     this.#open.clear();
@@ -306,7 +298,6 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
 
   /** Takes nothing ahead, because the next subscriber can begin at any moment, as with `retry()`. */
   async #emit(subscriber: Subscriber<Item>): Promise<void> {
-    if (this.#parts.options.ack === undefined) await this.#refuse(NO_ACK);
     await this.#begin(subscriber);
     while (!subscriber.closed && (await this.#ready(PULL_MAX)) && !subscriber.closed) {
       const delivery = this.#left[0];
@@ -315,20 +306,17 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
         subscriber.next(delivery);
         // An operator may have thrown.
         if (subscriber.closed) break;
-        if (!this.#isManual) this.#noteHandled(delivery);
       }
       this.#left.shift();
-      if (this.#left.length === 0) await this.#settleHandled();
     }
-    await this.#settleHandled();
   }
 
-  async *#untilAcked(): AsyncGenerator<Item> {
+  async *#loop(leaving: AbortSignal): AsyncGenerator<Item> {
     const loop = { closed: false };
     this.#readers.enter('loop');
     try {
       await this.#begin(loop);
-      while (await this.#ready(PULL_MAX)) {
+      while (await raceAbort(this.#ready(PULL_MAX), this.#left.length === 0 ? leaving : undefined)) {
         const delivery = this.#left.shift();
         if (delivery === undefined || !this.#mayDeliver(delivery)) continue;
         this.#open.add(delivery);
@@ -336,43 +324,11 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
         yield delivery;
         this.#inLoop = null;
       }
+    } catch (error) {
+      if (!leaving.aborted) throw error;
     } finally {
       loop.closed = true;
       this.#onLeft(loop);
-    }
-  }
-
-  async *#settling(): AsyncGenerator<Item> {
-    this.#readers.enter('loop');
-    try {
-      for (let pulled = await this.#take(PULL_MAX); pulled !== null; pulled = await this.#take(PULL_MAX)) {
-        let passed = 0;
-        try {
-          for (const delivery of pulled) {
-            if (this.#acks.areStarved()) await this.#acks.catchUp();
-            if (this.#stopping.signal.aborted) return;
-            if (this.#mayDeliver(delivery)) {
-              const seeks = this.#seeks;
-              this.#open.add(delivery);
-              this.#inLoop = { delivery, beganMs: monotonicMs() };
-              yield delivery;
-              this.#inLoop = null;
-              // A loop that seeks expects no commit of its event, and needs no warning.
-              if (seeks === this.#seeks || this.#source.isOut(delivery)) this.#noteHandled(delivery);
-            }
-            passed += 1;
-          }
-        } finally {
-          const rest = pulled.slice(passed);
-          this.#left = [...rest, ...this.#left];
-          for (const delivery of rest) this.#open.delete(delivery);
-          const commit = this.#settleHandled();
-          this.#checkIdle();
-          await commit;
-        }
-      }
-    } finally {
-      this.#countLeft();
     }
   }
 
@@ -408,19 +364,6 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     this.#onIdle?.();
   }
 
-  /** A loop that awaits nothing has handled all events before the next turn, and settles them at once. */
-  #noteHandled(delivery: Delivery): void {
-    this.#handled.push(delivery);
-    this.#turn ??= setImmediate(() => this.#settleHandled());
-  }
-
-  #settleHandled(): Promise<void> {
-    clearImmediate(this.#turn);
-    this.#turn = undefined;
-    if (this.#handled.length > 0) this.#handledCommit = this.settle(this.#handled.splice(0));
-    return this.#handledCommit;
-  }
-
   /** A delivery that is skipped frees its room. */
   #mayDeliver(delivery: Delivery): boolean {
     if (this.#source.isOut(delivery) && !this.#source.leaving().includes(delivery.partition)) return true;
@@ -446,12 +389,12 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
         });
       if (!(await this.#filling)) return false;
     }
-    return !signal.aborted;
+    return !signal.aborted && !this.#isClosed;
   }
 
   async #fill(max: number): Promise<boolean> {
     if (this.#unread.length === 0) {
-      const room = this.#isManual ? await this.#room() : max;
+      const room = await this.#room();
       const pulled = room === 0 ? null : await this.#source.pull(Math.min(max, room));
       if (pulled === null) return false;
       this.#unread = [...pulled];
@@ -485,17 +428,11 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   }
 
   #deliver(delivery: Delivery): void {
-    let item = delivery;
-    if (this.#isManual) {
-      let commit: Promise<void> | undefined;
-      const ack = (): Promise<void> => {
-        commit ??= this.settle([item]);
-        return commit;
-      };
-      item = Object.assign({ ack }, item);
-      this.#unacked.add(item);
-    }
-    // `runtime.consumer` derives `Item` from the same topic and options.
+    let commit: Promise<void> | undefined;
+    const ack = (): Promise<void> => (commit ??= this.settle([item]));
+    const item: Delivery = Object.assign({ ack }, delivery);
+    this.#unacked.add(item);
+    // `runtime.consumer` derives `Item` from the same topic.
     this.#left.push(item as Item);
   }
 

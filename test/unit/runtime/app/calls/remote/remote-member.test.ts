@@ -26,7 +26,7 @@ async function join(first: Partial<DeliveriesPiece>, call = async (_route: strin
       });
     return new Promise(() => {});
   };
-  const member = new RemoteMember({ follow, call } as unknown as HttpLink, 'orders', { group: 'books' });
+  const member = new RemoteMember({ follow, call } as unknown as HttpLink, 'orders', { group: 'books', ack: 'manual' });
   send({ deliveries: [{ topic: 'orders', partition: 0, offset: 0, key: null, event: EVENT }], ...first });
   member.handOverWithin(1000);
   /** For each pulled delivery, whether it may start. */

@@ -1,11 +1,12 @@
+import { once } from 'node:events';
+import { Readable } from 'node:stream';
 import { mock } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { bufferCount, firstValueFrom, from, merge, partition, repeat, retry, share, take, tap } from 'rxjs';
+import { bufferCount, firstValueFrom, merge, partition, repeat, retry, share, take, tap } from 'rxjs';
 import type { Delivery } from '../../../../../../core/events/contracts.ts';
-import { EventConsumer } from '../../../../../../runtime/events/topics/consume/consumer.ts';
+import { type Acknowledgeable, EventConsumer } from '../../../../../../runtime/events/topics/consume/consumer.ts';
 import type { DeliverySource } from '../../../../../../runtime/events/topics/consume/delivery-source.ts';
 import { OpenConsumers } from '../../../../../../runtime/events/topics/consume/open-consumers.ts';
-import { collect } from '../../../../../support/collect.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
@@ -28,29 +29,8 @@ const source: DeliverySource = {
   ended: done(),
 };
 
-t('a subscriber that has not chosen an ack gets an error that names consume, and a loop does not', async () => {
-  for (const ack of [undefined, 'auto', 'manual'] as const) {
-    const warnings: string[] = [];
-    const options = { group: 'g', ...(ack && { ack }) };
-    const consumer = new EventConsumer({
-      source,
-      join: async () => source,
-      topic: 't',
-      options,
-      consumers: new OpenConsumers(),
-      warn: (text) => warnings.push(text),
-    });
-    await collect(consumer);
-    assert.is(warnings.length, 0);
-    for (const deliveries$ of [from(consumer), consumer.deliveries$.pipe(retry(2))])
-      if (ack === undefined) await assert.rejects(deliveries$.forEach(done), /needs the option ack.*consume\(\)/);
-      else await deliveries$.forEach(done);
-    assert.is(warnings.length, ack === undefined ? 1 : 0);
-  }
-});
-
 /** A consumer whose source hands out the batches that you `send`. */
-function fed(ack: 'auto' | 'manual' = 'auto') {
+function fed() {
   const batches: Delivery[][] = [];
   const settled: number[] = [];
   let wake = (): void => {};
@@ -76,8 +56,8 @@ function fed(ack: 'auto' | 'manual' = 'auto') {
     },
   };
   const [consumers, warnings] = [new OpenConsumers(), [] as string[]];
-  const options = { group: 'g', ack, unackedMax: 4, stopTimeoutMs: 100_000 };
-  const consumer = new EventConsumer({
+  const options = { group: 'g', ack: 'manual', unackedMax: 4, stopTimeoutMs: 100_000 } as const;
+  const consumer = new EventConsumer<Delivery & Acknowledgeable>({
     source: feed,
     join: async () => feed,
     topic: 't',
@@ -98,8 +78,9 @@ for (const later of [[], [3]])
     const seen: number[] = [];
     send(0, 1, 2);
     for (const offset of later) send(offset);
-    const failOnce = tap<Delivery>(({ offset }) => {
+    const failOnce = tap<Delivery & Acknowledgeable>(({ offset, ack }) => {
       if (seen.push(offset) === 2) throw new Error('busy');
+      void ack();
     });
     consumer.deliveries$.pipe(failOnce, retry()).subscribe();
     await eventually(() => settled.length >= 3 + later.length);
@@ -107,17 +88,16 @@ for (const later of [[], [3]])
     assert.equal(settled, [0, 1, 2, ...later]);
   });
 
-for (const ack of ['auto', 'manual'] as const)
-  t(`with ack ${ack}, retry() lets the thread do other work`, async () => {
-    const { consumer, send } = fed(ack);
-    let isUp = false;
-    setImmediate(() => {
-      isUp = true;
-    });
-    send(7);
-    const save = tap<Delivery>(() => assert.ok(isUp));
-    assert.is((await firstValueFrom(consumer.deliveries$.pipe(save, retry(100)))).offset, 7);
+t(`retry() lets the thread do other work`, async () => {
+  const { consumer, send } = fed();
+  let isUp = false;
+  setImmediate(() => {
+    isUp = true;
   });
+  send(7);
+  const save = tap<Delivery>(() => assert.ok(isUp));
+  assert.is((await firstValueFrom(consumer.deliveries$.pipe(save, retry(100)))).offset, 7);
+});
 
 t('a subscriber that left while idle takes nothing from the next one', async () => {
   const { consumer, send } = fed();
@@ -133,7 +113,7 @@ t('a subscriber that left while idle takes nothing from the next one', async () 
 t('close() inside a loop or a subscriber commits the events before the current one', async () => {
   for (const isLoop of [true, false]) {
     const { consumer, settled, send } = fed();
-    const closeAtTwo = ({ offset }: Delivery) => offset === 2 && consumer.close();
+    const closeAtTwo = ({ offset, ack }: Delivery & Acknowledgeable) => (offset === 2 ? consumer.close() : ack());
     send(0, 1, 2, 3);
     if (isLoop) for await (const delivery of consumer) await closeAtTwo(delivery);
     else await consumer.deliveries$.forEach(closeAtTwo);
@@ -141,32 +121,30 @@ t('close() inside a loop or a subscriber commits the events before the current o
   }
 });
 
-for (const ack of ['auto', 'manual'] as const)
-  t(`with ack ${ack}, a second subscriber gets an error that names share, and a repeated one does not`, async () => {
-    const { consumer, send, settled, warnings } = fed(ack);
-    send(0, 1, 2);
-    await consumer.deliveries$.pipe(take(1), repeat(2)).forEach(done);
-    await firstValueFrom(merge(...partition(consumer.deliveries$.pipe(share()), Boolean)));
-    assert.equal(warnings, []);
-    const both$ = merge(...partition(consumer.deliveries$, Boolean));
-    await assert.rejects(both$.forEach(done), /consumer g of topic t refuses a second subscriber.*share\(\)/);
-    assert.equal(settled, []);
-  });
+t(`a second subscriber gets an error that names share, and a repeated one does not`, async () => {
+  const { consumer, send, settled, warnings } = fed();
+  send(0, 1, 2);
+  await consumer.deliveries$.pipe(take(1), repeat(2)).forEach(done);
+  await firstValueFrom(merge(...partition(consumer.deliveries$.pipe(share()), Boolean)));
+  assert.equal(warnings, []);
+  const both$ = merge(...partition(consumer.deliveries$, Boolean));
+  await assert.rejects(both$.forEach(done), /consumer g of topic t refuses a second subscriber.*share\(\)/);
+  assert.equal(settled, []);
+});
 
-for (const ack of ['auto', 'manual'] as const)
-  t(`with ack ${ack}, the first subscriber gets every event while a second one is refused`, async () => {
-    const { consumer, send } = fed(ack);
-    const seen: number[] = [];
-    consumer.deliveries$.subscribe(({ offset }) => seen.push(offset));
-    send(0, 1);
-    await assert.rejects(consumer.deliveries$.pipe(retry(3)).forEach(done), /second subscriber/);
-    send(2);
-    await eventually(() => seen.length >= 3);
-    assert.equal(seen, [0, 1, 2]);
-  });
+t(`the first subscriber gets every event while a second one is refused`, async () => {
+  const { consumer, send } = fed();
+  const seen: number[] = [];
+  consumer.deliveries$.subscribe(({ offset }) => seen.push(offset));
+  send(0, 1);
+  await assert.rejects(consumer.deliveries$.pipe(retry(3)).forEach(done), /second subscriber/);
+  send(2);
+  await eventually(() => seen.length >= 3);
+  assert.equal(seen, [0, 1, 2]);
+});
 
 t('a consumer that waits at unackedMax logs the usual causes', async () => {
-  const { consumer, send, warnings } = fed('manual');
+  const { consumer, send, warnings } = fed();
   send(0, 1, 2, 3);
   mock.timers.enable({ apis: ['setTimeout'] });
   try {
@@ -184,15 +162,26 @@ t("a stop waits for a loop's body, and starts no further event", async () => {
   const { consumer, consumers, settled, send } = fed();
   send(0, 1, 2);
   let stopped: Promise<number[]> | undefined;
-  for await (const _ of consumer) {
+  for await (const { ack } of consumer) {
     stopped = consumers.finish('all').then(() => [...settled]);
     await nextTurn();
+    void ack();
   }
   assert.equal(await stopped, [0]);
 });
 
+t('a stream that waits for an event ends at once, and the next reader gets what it has not acknowledged', async () => {
+  const { consumer, send } = fed();
+  const stream = Readable.from(consumer).resume();
+  send(7);
+  await once(stream, 'data');
+  await nextTurn();
+  await once(stream.destroy(), 'close');
+  assert.is((await firstValueFrom(consumer.deliveries$)).offset, 7);
+});
+
 t('a stop does not wait for the deliveries of a subscriber that has left', async () => {
-  const { consumer, consumers, send } = fed('manual');
+  const { consumer, consumers, send } = fed();
   send(0, 1, 2);
   await firstValueFrom(consumer.deliveries$);
   assert.is(await consumers.finish('all'), true);
@@ -207,7 +196,7 @@ t('without a subscriber, it leaves only after its acks or their time, and only f
     { other: 'g', after: 'pull', leavesAtSecond: null },
   ];
   for (const { other, after, leavesAtSecond } of cases) {
-    const { consumer, consumers, send, warnings } = fed('manual');
+    const { consumer, consumers, send, warnings } = fed();
     consumers.all.add({ isWork: true, reads: (_, group) => group === other, finish: async () => true });
     send(0, 1);
     mock.timers.enable({ apis: ['setInterval'] });
