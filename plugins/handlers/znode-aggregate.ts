@@ -133,11 +133,7 @@ class Delta {
 }
 
 function deltaAt(deltas: Map<string, Delta>, path: string): Delta {
-  let delta = deltas.get(path);
-  if (delta === undefined) {
-    delta = new Delta();
-    deltas.set(path, delta);
-  }
+  const delta = deltas.getOrInsertComputed(path, () => new Delta());
   return delta;
 }
 

@@ -143,8 +143,7 @@ export class RunsHandle<Data = unknown, Result = unknown> {
 
   /** Adds the key to `#storing` until you call the returned function. A `then` on the publish would cut its async stack trace. */
   #noteStoring(key: string): () => void {
-    let settle: () => void;
-    const storing = new Promise<void>((resolve) => (settle = resolve));
+    const { promise: storing, resolve: settle } = Promise.withResolvers<void>();
     this.#storing.set(key, storing);
     return () => {
       if (this.#storing.get(key) === storing) this.#storing.delete(key);

@@ -61,8 +61,7 @@ function withStat(znode: WatchedZnode, history: MapHistory): ZnodeState {
 const shared = new WeakMap<MapZnodes, Recipes>();
 
 export function mapRecipes(znodes: MapZnodes): Recipes {
-  const recipes = shared.get(znodes) ?? new MapRecipes();
-  shared.set(znodes, recipes);
+  const recipes = shared.getOrInsertComputed(znodes, () => new MapRecipes());
   return recipes;
 }
 
@@ -72,8 +71,7 @@ class MapRecipes implements Recipes {
   #lastZxid = 0;
 
   async waitForTurn({ path, name }: Line, signal: AbortSignal): Promise<Turn> {
-    const line = this.#lines.get(path) ?? new SerialQueue();
-    this.#lines.set(path, line);
+    const line = this.#lines.getOrInsertComputed(path, () => new SerialQueue());
     const { ready, release } = line.reserve();
     const zxid = ++this.#lastZxid;
     await raceAbort(ready, signal).catch((error: unknown) => {
@@ -98,8 +96,7 @@ class MapRecipes implements Recipes {
   }
 
   async followGroup({ path, own, onMembers }: Group, signal: AbortSignal): Promise<void> {
-    const group = this.#groups.get(path) ?? new BehaviorSubject<ReadonlyMap<string, Buffer>>(new Map());
-    this.#groups.set(path, group);
+    const group = this.#groups.getOrInsertComputed(path, () => new BehaviorSubject<ReadonlyMap<string, Buffer>>(new Map()));
     const sorted = (members: [string, Buffer][]) => new Map(members.sort(([a], [b]) => (a < b ? -1 : 1)));
     const updates = own?.data$.subscribe((data) => group.next(sorted([...group.value, [own.id, Buffer.from(data)]])));
     const subscription = group.subscribe(onMembers);

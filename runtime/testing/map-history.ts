@@ -68,7 +68,6 @@ const histories = new WeakMap<object, MapHistory>();
 
 /** It is no member of `MapZnodes`, because users have no need of it. */
 export function historyOf(znodes: object): MapHistory {
-  const history = histories.get(znodes) ?? new MapHistory();
-  histories.set(znodes, history);
+  const history = histories.getOrInsertComputed(znodes, () => new MapHistory());
   return history;
 }

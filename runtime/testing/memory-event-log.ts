@@ -149,8 +149,7 @@ export class MemoryEventLog implements EventLogAccess {
   /** Topics are never removed here, so nothing ends the watch. */
   #forgottenIn(topic: string): ForgottenIds {
     const follow = this.notices.until(new AbortController().signal);
-    const forgotten = this.#forgotten.get(topic) ?? new ForgottenIds(topic, () => this.#clock.now(), follow);
-    this.#forgotten.set(topic, forgotten);
+    const forgotten = this.#forgotten.getOrInsertComputed(topic, () => new ForgottenIds(topic, () => this.#clock.now(), follow));
     return forgotten;
   }
 

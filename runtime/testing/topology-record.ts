@@ -42,8 +42,7 @@ export class TopologyRecord {
   }
 
   take(topic: string, events: readonly CloudEvent[], atMs: number): void {
-    const seen = this.#topics.get(topic) ?? { events: [], missed: 0 };
-    this.#topics.set(topic, seen);
+    const seen = this.#topics.getOrInsertComputed(topic, () => ({ events: [], missed: 0 }));
     for (const event of events) {
       if (seen.events.length < this.#eventsMax) seen.events.push({ atMs, event });
       else seen.missed += 1;

@@ -46,8 +46,7 @@ const observers = new WeakMap<VirtualClock, Set<WaitObserver>>();
 
 /** It is no member of `VirtualClock`, because users have no need of it. */
 export function waitObserversOf(clock: VirtualClock): Set<WaitObserver> {
-  const found = observers.get(clock) ?? new Set();
-  observers.set(clock, found);
+  const found = observers.getOrInsertComputed(clock, () => new Set());
   return found;
 }
 

@@ -115,9 +115,8 @@ function readForm(text: string, contentType: string): unknown {
     if (pair === '') continue;
     const [written = '', ...value] = pair.split('=');
     const name = decode(written);
-    const known = values.get(name) ?? [];
+    const known = values.getOrInsert(name, []);
     known.push(decode(value.join('=')));
-    values.set(name, known);
   }
   const form = Object.fromEntries([...values].map(([name, all]) => [name, all.length === 1 ? all[0] : all]));
   return (values.size === 1 && typeof form.payload === 'string' ? jsonIn(form.payload) : undefined) ?? form;

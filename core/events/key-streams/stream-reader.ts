@@ -111,7 +111,7 @@ export function openStream(records: KeyStore, key: string, after: string | null,
     return { items: [], reader: { key, position: known, next: known.sequence, open }, hasMore: true };
   const last = lastSequence(records, key);
   const sequence = [...spans.values()].reduce((least, { first }) => Math.min(least, first), last + 1);
-  const skipsUntil = [...spans.values()].some(({ isOverlapped }) => isOverlapped) ? last : 0;
+  const skipsUntil = spans.values().some(({ isOverlapped }) => isOverlapped) ? last : 0;
   const position = { sequence, count: 0, skipsUntil, beganMs: Math.floor(nowMs) };
   const id = idOf(position);
   const resets = (open.size === 0 ? [null] : [...open.values()]).map(

@@ -402,8 +402,7 @@ function saysSomething(fact: Keywords): boolean {
 }
 
 function nameOf(keywords: Keywords, { names }: Comparison): number {
-  const name = names.get(keywords) ?? names.size;
-  names.set(keywords, name);
+  const name = names.getOrInsertComputed(keywords, () => names.size);
   return name;
 }
 

@@ -90,8 +90,7 @@ function hasIds(root: unknown, name: string): boolean {
 }
 
 export function modern(keywords: Keywords, document: SchemaDocument): Keywords {
-  const found = document.modern.get(keywords) ?? withoutUnevaluated(modernKeywords(keywords, document.draft), document);
-  document.modern.set(keywords, found);
+  const found = document.modern.getOrInsertComputed(keywords, () => withoutUnevaluated(modernKeywords(keywords, document.draft), document));
   return found;
 }
 

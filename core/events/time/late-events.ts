@@ -132,8 +132,7 @@ class Series {
 
   add(one: JudgedLateness): void {
     const coverMs = roundedUp(gapMsOf(one));
-    const band = this.#bands.get(coverMs) ?? { count: 0, worst: one };
-    this.#bands.set(coverMs, band);
+    const band = this.#bands.getOrInsertComputed(coverMs, () => ({ count: 0, worst: one }));
     band.count += 1;
     if (gapMsOf(one) >= gapMsOf(band.worst)) band.worst = one;
     this.#weight = this.weightAt(one.atMs) + 1;

@@ -45,8 +45,7 @@ export class OlderIds {
   add(identity: string, timeMs: number): void {
     const { high, low } = printOf(this.#hash(identity));
     const entry = this.#next;
-    const page = this.#pages.get(pageOf(entry)) ?? new Float64Array(PAGE_ENTRIES * FIELDS);
-    this.#pages.set(pageOf(entry), page);
+    const page = this.#pages.getOrInsertComputed(pageOf(entry), () => new Float64Array(PAGE_ENTRIES * FIELDS));
     page.set([high, low, timeMs, this.#newest[low % BUCKETS] ?? 0], (entry % PAGE_ENTRIES) * FIELDS);
     this.#newest[low % BUCKETS] = entry;
     this.#next += 1;

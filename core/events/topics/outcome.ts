@@ -25,7 +25,7 @@ export const UNDECIDED: TransactionOutcome = Object.freeze({ epoch: -1, partitio
 
 export function encodeOutcome({ epoch, partitions }: TransactionOutcome): Uint8Array {
   const byTopic = new Map<string, number[]>();
-  for (const { topic, partition } of partitions) byTopic.set(topic, [...(byTopic.get(topic) ?? []), partition]);
+  for (const { topic, partition } of partitions) byTopic.getOrInsert(topic, []).push(partition);
   return jsonBytes({ epoch, partitions: Object.fromEntries(byTopic) });
 }
 

@@ -24,8 +24,7 @@ export class FindingLog {
     }
     for (const [subject, one] of bad) {
       const name = one.pipeline === undefined ? one.code : `${one.code} of ${one.pipeline}`;
-      const open = this.#open.get(subject) ?? { name, sinceMs: elapsedMs, isLogged: false };
-      this.#open.set(subject, open);
+      const open = this.#open.getOrInsertComputed(subject, () => ({ name, sinceMs: elapsedMs, isLogged: false }));
       if (open.isLogged || elapsedMs - open.sinceMs < LOG_AFTER_MS) continue;
       open.isLogged = true;
       lines.push(`finding ${one.code}: ${problemText(one)}. ${one.advice}`);

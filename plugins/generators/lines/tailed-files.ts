@@ -136,7 +136,7 @@ export class TailedFiles {
     const isLikely = (name: string) => isLogOrBackup(this.#options, name) || this.#knownNames.has(name);
     const likely = await listFiles(this.#options, isLikely);
     const found = new Set(likely.map(({ identity }) => identity));
-    if ([...this.#places.keys()].every((identity) => found.has(identity))) return likely;
+    if (this.#places.keys().every((identity) => found.has(identity))) return likely;
     const all = await listFiles(this.#options, () => true);
     this.#knownNames = new Set(all.filter(({ identity }) => this.#places.has(identity)).map(({ name }) => name));
     return all;

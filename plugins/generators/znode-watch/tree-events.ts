@@ -112,8 +112,7 @@ function familiesOf(changes: readonly TreeChange[], options: WatchOptions): read
     const at = path.lastIndexOf('/');
     const parent = path.slice(0, at) || '/';
     if (!isWatched(parent, options)) continue;
-    const family = families.get(parent) ?? { added: [], removed: [] };
-    families.set(parent, family);
+    const family = families.getOrInsertComputed(parent, () => ({ added: [], removed: [] }));
     (type === 'created' ? family.added : family.removed).push(path.slice(at + 1));
   }
   return [...families].map(([path, names]) => ({ path, ...names }));

@@ -126,9 +126,8 @@ export class HandledTable {
         this.#names.set(topicId, await this.#meet(database, topicId, ofTopic));
       }
       const name = this.#nameOf(delivery);
-      const series = all.get(`${part}/${name}`) ?? { name, part, deliveries: [] };
+      const series = all.getOrInsertComputed(`${part}/${name}`, () => ({ name, part, deliveries: [] }));
       series.deliveries.push(delivery);
-      all.set(`${part}/${name}`, series);
     }
     return [...all.values()];
   }

@@ -69,9 +69,7 @@ export function leadersOf({ partitions }: TopicLayout, chosen: Iterable<number>)
   const leaders = new Map<number, number[]>();
   for (const partition of chosen) {
     const leader = partitions[partition]?.leader ?? -1;
-    const led = leaders.get(leader);
-    if (led === undefined) leaders.set(leader, [partition]);
-    else led.push(partition);
+    leaders.getOrInsert(leader, []).push(partition);
   }
   return leaders;
 }

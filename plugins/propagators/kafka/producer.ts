@@ -393,7 +393,7 @@ function batchesOf(
     if (last === undefined || last.bytes + bytes > bytesMax || Math.abs(timeMs - last.timeMs) > BATCH_SPAN_MS) {
       last = { batch: [], timeMs, bytes: 0 };
       open.set(partition, last);
-      partitions.set(partition, [...(partitions.get(partition) ?? []), last.batch]);
+      partitions.getOrInsert(partition, []).push(last.batch);
     }
     last.batch.push(record);
     last.bytes += bytes;

@@ -92,8 +92,7 @@ export class StateUndo {
   }
 
   #of(partition: number | null): PartitionUndo {
-    const undo = this.#partitions.get(partition) ?? new PartitionUndo(this.#options, partition);
-    this.#partitions.set(partition, undo);
+    const undo = this.#partitions.getOrInsertComputed(partition, () => new PartitionUndo(this.#options, partition));
     return undo;
   }
 }

@@ -104,8 +104,7 @@ class Groups {
   add(given: string, key: string): void {
     const hasRoom = this.#byReason.size < REASONS_MAX || this.#byReason.has(given);
     const reason = hasRoom ? given : 'other reasons';
-    const group = this.#byReason.get(reason) ?? { reason, count: 0, keys: [] };
-    this.#byReason.set(reason, group);
+    const group = this.#byReason.getOrInsertComputed(reason, () => ({ reason, count: 0, keys: [] }));
     group.count += 1;
     if (group.keys.length < KEYS_MAX) group.keys.push(key);
   }

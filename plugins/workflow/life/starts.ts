@@ -146,7 +146,7 @@ export function keepsEventForNext({ extras, head }: Run): boolean {
 /** A new run gets the unread events that have come after its start, and those that carry a start. @returns the number before them */
 function lastNumberBefore({ run, workflow }: Turn, { start, number = run.head.order }: NewStart): number {
   const arrival = run.head.waitingChildren?.[identityOf(start.event)] ?? number;
-  const passing = [...run.early.values()].find(({ event }) => carriesStart(event, workflow));
+  const passing = run.early.values().find(({ event }) => carriesStart(event, workflow));
   return Math.min(arrival, (passing?.number ?? Infinity) - 1);
 }
 

@@ -101,9 +101,8 @@ function isBuiltIn(callback: unknown): callback is object {
 }
 
 function join(callback: object, use: PromiseUse): PromiseUse[] {
-  const members = groups.get(callback) ?? [];
+  const members = groups.getOrInsert(callback, []);
   members.push(use);
-  groups.set(callback, members);
   return members;
 }
 

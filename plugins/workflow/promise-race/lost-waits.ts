@@ -43,8 +43,7 @@ export class RacedWait {
   join(all: SimilarWaits): Promise<never> | undefined {
     const { replay } = this.#wait;
     const { signature } = this;
-    const similar = all.get(signature) ?? new Set();
-    all.set(signature, similar);
+    const similar = all.getOrInsertComputed(signature, () => new Set());
     const unclear: RacedWait[] = [];
     for (const earlier of similar) {
       if (earlier.#isOver) {

@@ -95,8 +95,7 @@ export class RunCache {
       if (this.#runs.get(key) === cached) this.keep(key, found);
       return found;
     };
-    const reading = this.#reads.get(name) ?? read().finally(() => this.#reads.delete(name));
-    this.#reads.set(name, reading);
+    const reading = this.#reads.getOrInsertComputed(name, () => read().finally(() => this.#reads.delete(name)));
     return await reading;
   }
 

@@ -82,8 +82,7 @@ export class OpenWaits<Wait> {
   mailboxFor(type: string, match: Match): Mailbox<Wait> {
     const fields = match.map(([name]) => name);
     const key = JSON.stringify(fields);
-    const index = this.#indexes.get(key) ?? { fields, mailboxes: new Map(), from: 0 };
-    this.#indexes.set(key, index);
+    const index = this.#indexes.getOrInsertComputed(key, () => ({ fields, mailboxes: new Map(), from: 0 }));
     return mailboxIn(index, keyIn(index, { type, data: Object.fromEntries(match) }));
   }
 
@@ -150,8 +149,7 @@ export class OpenWaits<Wait> {
 }
 
 function mailboxIn<Wait>({ mailboxes }: Index<Wait>, key: string): Mailbox<Wait> {
-  const mailbox = mailboxes.get(key) ?? new Mailbox<Wait>();
-  mailboxes.set(key, mailbox);
+  const mailbox = mailboxes.getOrInsertComputed(key, () => new Mailbox<Wait>());
   return mailbox;
 }
 

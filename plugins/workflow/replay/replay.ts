@@ -212,7 +212,7 @@ export class Replay {
     const end = (outcome: Outcome): void => {
       if (this.isOnTime()) this.outcome = outcome;
     };
-    this.isRepeating = [...run.steps.values()].some(({ kind }) => kind !== 'emit');
+    this.isRepeating = run.steps.values().some(({ kind }) => kind !== 'emit');
     await this.#continue(() =>
       scopes
         .run({ warn }, async () => await workflow.run(event, context))

@@ -331,10 +331,7 @@ async function startRequests(address: ProcessAddress, ensemble: EnsembleConfig, 
 async function startPage(ensemble: EnsembleConfig, log: Log): Promise<StartedPage> {
   const { ui } = ensemble;
   if (ui === null) return NO_PAGE;
-  let resolve: (runtime: Promise<Runtime>) => void = () => undefined;
-  const runtime = new Promise<Runtime>((onServed) => {
-    resolve = onServed;
-  });
+  const { promise: runtime, resolve } = Promise.withResolvers<Runtime>();
   try {
     const { openPage } = await import('../api/page-server/page-server.ts');
     const { idleTimer, within } = await import('../../kit/race-abort.ts');

@@ -88,7 +88,7 @@ async function handleOnce(
   const byKey = new Map<unknown, PendingEvent[]>();
   for (const one of pending) {
     const key = one.delivery.key ?? one;
-    byKey.set(key, [...(byKey.get(key) ?? []), one]);
+    byKey.getOrInsert(key, []).push(one);
   }
   const outcomes: Outcome[] = [];
   for (const ofKey of byKey.values()) outcomes.push(...(await handleKey(runner, ofKey, records)));

@@ -102,9 +102,7 @@ export class WatchTable {
 
   add(kind: WatchKind, path: string, listener: WatchListener): void {
     const table = this.#tables[kind];
-    const listeners = table.get(path);
-    if (listeners === undefined) table.set(path, new Set([listener]));
-    else listeners.add(listener);
+    table.getOrInsertComputed(path, () => new Set()).add(listener);
   }
 
   /** Returns the listeners to call for an event, without duplicates, and removes the one-time watches among them. */

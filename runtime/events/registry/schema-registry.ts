@@ -50,8 +50,7 @@ const parsedSchemas = new WeakMap<StoredSchema, ParsedSchema>();
 
 /** All users of the same znodes share one copy in memory. */
 export function registryIn(znodes: Znodes): RegistryStore {
-  const store = stores.get(znodes) ?? new RegistryStore(znodes);
-  stores.set(znodes, store);
+  const store = stores.getOrInsertComputed(znodes, () => new RegistryStore(znodes));
   return store;
 }
 

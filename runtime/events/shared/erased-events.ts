@@ -129,7 +129,7 @@ function checkOf(erases: readonly Erase[], topicId: string): IsErased {
   /** Later events need no hash. */
   const lastEnds: number[] = [];
   for (const erase of erases) {
-    for (const hash of erase.hashes) byHash.set(hash, [...(byHash.get(hash) ?? []), erase]);
+    for (const hash of erase.hashes) byHash.getOrInsert(hash, []).push(erase);
     for (const [partition, end] of erase.ends.entries()) lastEnds[partition] = Math.max(end, lastEnds[partition] ?? 0);
   }
   return ({ event, offset }, partition) => {

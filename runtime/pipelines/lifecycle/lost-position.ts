@@ -32,8 +32,7 @@ export interface PositionCheck {
 export function heldWithoutPosition(subscription: CompleteSubscription, check: PositionCheck): CompleteSubscription {
   const closing = sharedAbort();
   let reason: string | null = null;
-  let onHeld = (): void => {};
-  const held = new Promise<void>((resolve) => (onHeld = resolve));
+  const { promise: held, resolve: onHeld } = Promise.withResolvers<void>();
   const hold = (why: string): void => {
     if (reason === null) check.seams.log.warn(`the pipeline is blocked: ${why}`);
     reason = why;

@@ -53,7 +53,7 @@ export function showKeys(
   { keyStates, seams }: KeyServices,
 ): void {
   // Readers follow a rename. Both names stay until the reload ends, because it may fail.
-  const known = keyStates.get(pipeline) ?? [...keyStates.values()].find((keys) => keys.storedName === storedName);
+  const known = keyStates.get(pipeline) ?? keyStates.values().find((keys) => keys.storedName === storedName);
   const view = handler === null ? KEPT_VIEW : handler.view;
   const states = known ?? new KeyStates(storedName, sink.intake.store, view);
   states.tables = keptTablesOf({ operators });

@@ -84,8 +84,7 @@ export class PipelineLock {
   }
 
   claim(kind: Operation, options: ClaimOptions = {}): Claim {
-    let onReleased = (): void => {};
-    const released = new Promise<void>((resolve) => (onReleased = resolve));
+    const { promise: released, resolve: onReleased } = Promise.withResolvers<void>();
     const entry: Entry = { name: OPERATIONS[kind], ...options, kind, released, hasBegun: false };
     const earlier = [...this.#entries];
     const refusal = this.#refusalBy(earlier, entry);

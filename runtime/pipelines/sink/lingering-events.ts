@@ -46,7 +46,7 @@ export class LingeringEvents implements LeavingEvents {
       ...late,
     ]) {
       const { ref } = this.#timedOut.get(event) ?? this.#callOf(event);
-      byRef.set(ref, [...(byRef.get(ref) ?? []), event]);
+      byRef.getOrInsert(ref, []).push(event);
     }
     const isRunning = (event: PendingEvent): boolean => event.isInProgress || this.#timedOut.has(event);
     for (const [ref, events] of byRef)

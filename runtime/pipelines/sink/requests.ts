@@ -281,8 +281,7 @@ export class Requests {
   /** Opens a pipeline's reply topic, unless it is already open. @throws any error from the propagator */
   async topicOf(pipeline: CheckedPipeline): Promise<Topic> {
     const name = replyTopicFor(pipeline);
-    const opening = this.#opening.get(name) ?? this.#options.openTopic(pipeline, name);
-    this.#opening.set(name, opening);
+    const opening = this.#opening.getOrInsertComputed(name, () => this.#options.openTopic(pipeline, name));
     return await opening.finally(() => this.#opening.delete(name));
   }
 

@@ -27,8 +27,7 @@ export function canJoin(one: TopicFetch, other: TopicFetch): boolean {
 export function requestFor(fetches: readonly TopicFetch[], maxWaitMs: number): fetchV17.FetchRequest {
   const wanted = new Map<string, Map<number, fetchV17.FetchRequestPartition>>();
   for (const { topicId, offsets, partitionBytesMax } of fetches) {
-    const partitions = wanted.get(topicId) ?? new Map<number, fetchV17.FetchRequestPartition>();
-    wanted.set(topicId, partitions);
+    const partitions = wanted.getOrInsertComputed(topicId, () => new Map<number, fetchV17.FetchRequestPartition>());
     for (const [partition, offset] of offsets) {
       const place = { partition, fetchOffset: BigInt(offset), currentLeaderEpoch: -1, lastFetchedEpoch: -1 };
       if (!partitions.has(partition)) partitions.set(partition, { ...place, partitionMaxBytes: partitionBytesMax });

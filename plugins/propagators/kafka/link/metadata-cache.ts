@@ -42,8 +42,7 @@ export class MetadataCache {
 
   /** @throws UnknownTopicError; the client's error */
   async layout(topic: string, ageMsMax: number): Promise<TopicLayout> {
-    const entry = this.#entries.get(topic) ?? { known: null, asking: null };
-    this.#entries.set(topic, entry);
+    const entry = this.#entries.getOrInsertComputed(topic, () => ({ known: null, asking: null }));
     if (entry.known !== null && this.#clock.elapsedMs() - entry.known.atMs <= ageMsMax) return entry.known.layout;
     if (entry.known !== null && entry.asking === null) this.#renewAll();
     return await this.#renew(topic, entry);

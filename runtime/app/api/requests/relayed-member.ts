@@ -142,7 +142,7 @@ export class RelayedMember implements OpenConsumer {
     const awaited = this.#awaited;
     if (awaited === null) return;
     const isOpen = (delivery: Delivery): boolean => awaited.has(delivery.partition) && this.source.isOut(delivery);
-    if (this.#end !== null || (this.#commits === 0 && ![...this.#out.values()].some(isOpen))) this.#onFinished();
+    if (this.#end !== null || (this.#commits === 0 && !this.#out.values().some(isOpen))) this.#onFinished();
   }
 
   #onTick(tickMs: number): void {

@@ -20,9 +20,8 @@ export async function subjectsOf({ pipelines }: Runtime): Promise<readonly Subje
   const listed = await api('GET', '/schemas');
   const versions = new Map<string, SubjectReport['versions'][number][]>();
   for (const { subject, version, id, schemaType = 'AVRO' } of (Array.isArray(listed) ? listed : []).map(fieldsOf)) {
-    const known = versions.get(String(subject)) ?? [];
+    const known = versions.getOrInsert(String(subject), []);
     known.push({ version: Number(version), id: Number(id), schemaType: String(schemaType) });
-    versions.set(String(subject), known);
   }
   const uses = Object.entries(pipelines.config.schemas).map(([topic, { subject = `${topic}-value`, from }]) => {
     return { topic, subject, registry: from === undefined || from === 'registry' ? null : publicUrl(from) };

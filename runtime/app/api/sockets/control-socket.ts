@@ -21,10 +21,7 @@ export interface ControlSocket {
 
 /** If the socket cannot be opened, the log says why, and the runtime runs without it. */
 export async function openControlSocket(address: ProcessAddress, log: Log): Promise<ControlSocket> {
-  let serve: ControlSocket['serve'] = () => undefined;
-  const opened = new Promise<OpenedRuntime>((resolve) => {
-    serve = resolve;
-  });
+  const { promise: opened, resolve: serve } = Promise.withResolvers<OpenedRuntime>();
   try {
     const { close } = await openAdminServer(address, async (request) => {
       const { adminRequests, REPLICA_REQUESTS } = await import('../requests/all-requests.ts');

@@ -19,8 +19,7 @@ const links = new WeakMap<Runtime, Promise<HttpLink>>();
 
 export function serveOwnPage(runtime: Runtime, request: Request, options: AppPageOptions, log: Log): Promise<Response> {
   return servePage(request, options, () => {
-    const link = links.get(runtime) ?? openLink(runtime, log);
-    links.set(runtime, link);
+    const link = links.getOrInsertComputed(runtime, () => openLink(runtime, log));
     link.catch(() => links.delete(runtime));
     return link;
   });

@@ -148,8 +148,7 @@ export class Locks {
   }
 
   #hold(path: string, turn: Turn): Holder {
-    let onEnded = (): void => {};
-    const ended = new Promise<void>((resolve) => (onEnded = resolve));
+    const { promise: ended, resolve: onEnded } = Promise.withResolvers<void>();
     const end = (): void => {
       if (this.#holders.get(path) === holder) this.#holders.delete(path);
       onEnded();

@@ -68,10 +68,7 @@ export class RemoteMember implements DeliverySource {
     const { group, from, prefetchBytes, unackedMax } = options;
     this.#link = link;
     this.#names = { topic, group };
-    let onJoined = (): void => {};
-    const joining = new Promise<void>((resolve) => {
-      onJoined = resolve;
-    });
+    const { promise: joining, resolve: onJoined } = Promise.withResolvers<void>();
     const following = link.follow<DeliveriesPiece>('runtime.consume', {
       subject: `consumer ${group} of topic ${topic}`,
       params: () => ({ topic, group, from, prefetchBytes, unackedMax }),

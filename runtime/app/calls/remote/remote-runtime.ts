@@ -422,8 +422,7 @@ export class RemoteRuntime extends CoordinatedOperations {
 
   /** Holds publishes and requests back. @returns a function to call once the process knows the new subscription */
   #addSubscription(): () => void {
-    let begin = (): void => {};
-    const begun = new Promise<void>((resolve) => (begin = resolve));
+    const { promise: begun, resolve: begin } = Promise.withResolvers<void>();
     const all = Promise.all([this.#subscribed, begun]).then(() => {
       if (this.#subscribed === all) this.#subscribed = null;
     });

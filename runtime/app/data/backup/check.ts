@@ -125,8 +125,7 @@ function groupByFolder(
 ): ReadonlyMap<string, readonly CheckedFile[]> {
   const groups = new Map<string, CheckedFile[]>();
   for (const file of files) {
-    const group = groups.get(dirname(pathOf(file))) ?? [];
-    groups.set(dirname(pathOf(file)), group);
+    const group = groups.getOrInsert(dirname(pathOf(file)), []);
     group.push(file);
   }
   return groups;

@@ -217,8 +217,7 @@ function sourcesOf(moment: BackupPoint): readonly Omit<FileToCopy, 'isNew'>[] {
   const known = new Map<string, Pick<FileToCopy, 'link' | 'bytes' | 'stamp'>>();
   return moment.files.map((file) => {
     const source = file.source ?? join(moment.dataDir, file.path);
-    const content = known.get(file.link) ?? contentOf({ ...file, source }, moment);
-    known.set(file.link, content);
+    const content = known.getOrInsertComputed(file.link, () => contentOf({ ...file, source }, moment));
     return { ...content, path: file.path, source };
   });
 }

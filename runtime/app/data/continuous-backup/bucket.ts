@@ -246,8 +246,7 @@ export class Bucket implements Location {
   #clientOf(credentials: BackupCredentials): AwsClient {
     const { accessKeyId, secretAccessKey, sessionToken } = credentials;
     const keys = { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) };
-    const client = this.#clients.get(credentials) ?? new AwsClient({ ...keys, region: this.#region, service: 's3' });
-    this.#clients.set(credentials, client);
+    const client = this.#clients.getOrInsertComputed(credentials, () => new AwsClient({ ...keys, region: this.#region, service: 's3' }));
     return client;
   }
 

@@ -46,7 +46,7 @@ export interface Earlier {
 /** @throws BackupError if the moment has damage */
 export async function examineMoment(moment: BackupPoint, earlier: Earlier): Promise<readonly ExaminedFile[]> {
   const byLink = new Map<string, MomentFile[]>();
-  for (const file of moment.files) byLink.set(file.link, [...(byLink.get(file.link) ?? []), file]);
+  for (const file of moment.files) byLink.getOrInsert(file.link, []).push(file);
   const files: ExaminedFile[] = [];
   for (const [file, ...others] of byLink.values()) {
     if (file === undefined) continue;

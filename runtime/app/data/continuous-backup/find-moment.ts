@@ -72,7 +72,7 @@ async function listCommitted(location: Location, newest: string): Promise<readon
   const uploads = new Map<number, readonly string[]>();
   for await (const name of location.list('moments')) {
     const number = numberOf(name);
-    if (isMomentName(name) && number < numberOf(newest)) uploads.set(number, [...(uploads.get(number) ?? []), name]);
+    if (isMomentName(name) && number < numberOf(newest)) uploads.getOrInsert(number, []).push(name);
   }
   const moments = [newest];
   for (const names of [...uploads.values()].reverse()) {

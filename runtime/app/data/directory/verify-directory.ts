@@ -204,8 +204,7 @@ function* verifyJournal(files: FileSystem, path: string, { journaled }: KnownTop
   const { pieces, unreadAt, readTo } = readJournal(files, path);
   for (const piece of pieces) {
     const name = `${piece.topic}/${piece.partition}`;
-    const ranges = journaled.get(name) ?? [];
-    journaled.set(name, ranges);
+    const ranges = journaled.getOrInsert(name, []);
     ranges.push(rangeOf(piece));
   }
   const [first] = unreadAt;

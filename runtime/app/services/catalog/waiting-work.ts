@@ -70,7 +70,7 @@ export class WaitingWork {
 
   /** The log gets a line for the first event that waits. */
   onPublished(topic: string, { isAwaited }: { readonly isAwaited: boolean }): void {
-    const count = [...this.#counts.values()].find((one) => one.topic === topic);
+    const count = this.#counts.values().find((one) => one.topic === topic);
     if (count === undefined ? isAwaited : count.finding === null && !count.isConsumed) this.look();
   }
 

@@ -83,8 +83,7 @@ export class FlowSampler {
     const budget = { bytes: COUNT_BYTES };
     const readers = pipelinesOf(host)?.config.pipelines.filter(isReader) ?? [];
     const asked = readers.map(async ({ name, topic }) => {
-      const asking = this.#asking.get(name) ?? lagOf(host, { name, topic }, budget);
-      this.#asking.set(name, asking);
+      const asking = this.#asking.getOrInsertComputed(name, () => lagOf(host, { name, topic }, budget));
       const lag = await asking;
       this.#asking.delete(name);
       if (lag === null) return;

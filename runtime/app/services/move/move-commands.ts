@@ -361,8 +361,7 @@ class MoveOfAll {
   async #checkMarks(): Promise<void> {
     const { pipelines, signal } = this.#context;
     for (const [topic, { source }] of this.#routes) {
-      const marks = this.#marks.get(topic) ?? new OpenMarks(topic, source, signal);
-      this.#marks.set(topic, marks);
+      const marks = this.#marks.getOrInsertComputed(topic, () => new OpenMarks(topic, source, signal));
       const refusal = await marks.refusal((read) => this.#routes.get(read)?.source);
       if (refusal !== null)
         throw new RangeError(pipelines.lock.heldFor === null ? refusal : `run events move --abort first: ${refusal}`);

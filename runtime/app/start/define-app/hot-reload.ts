@@ -94,8 +94,7 @@ async function replaces(host: AppHost, newer: Evaluation, older: Evaluation): Pr
 }
 
 function lastEditAt(host: AppHost, evaluation: Definition | Evaluation): Promise<number> {
-  const reading = lastEdits.get(evaluation) ?? host.lastEditMs?.() ?? Promise.resolve(0);
-  lastEdits.set(evaluation, reading);
+  const reading = lastEdits.getOrInsertComputed(evaluation, () => host.lastEditMs?.() ?? Promise.resolve(0));
   return reading;
 }
 

@@ -23,8 +23,7 @@ const POLL_MS = 5;
 export function hostOf({ options }: Definition): AppHost {
   const { byDataDir } = apps();
   const name = JSON.stringify([options.remote?.url, options.remote?.password]);
-  const host = byDataDir.get(name) ?? new RemoteApp(options);
-  byDataDir.set(name, host);
+  const host = byDataDir.getOrInsertComputed(name, () => new RemoteApp(options));
   return host;
 }
 

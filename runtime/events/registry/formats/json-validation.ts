@@ -44,8 +44,7 @@ export async function compileJsonSchema(schema: JsonSchema): Promise<CompiledSch
   // The draft is known. Without `$schema`, variants of its address cannot confuse ajv.
   const { $schema: _draft, ...keywords } = propertiesOf(schema);
   const said: JsonSchema = typeof schema === 'boolean' ? schema : keywords;
-  const judge = judges.get(draft) ?? makeAjv(draft, AJV);
-  judges.set(draft, judge);
+  const judge = judges.getOrInsertComputed(draft, () => makeAjv(draft, AJV));
   (await judge).validateSchema(said, true);
   // One instance per schema: schemas of different topics may use the same identifiers.
   const ajv = await makeAjv(draft, { ...AJV, validateSchema: false });

@@ -187,8 +187,7 @@ export class ValueWriter {
 
   #warn(path: string, effect: string, reason: string): void {
     const { clock } = this.#client;
-    const throttle = throttles.get(this.#client) ?? new LogThrottle({ elapsedMs: () => clock.nowMs() });
-    throttles.set(this.#client, throttle);
+    const throttle = throttles.getOrInsertComputed(this.#client, () => new LogThrottle({ elapsedMs: () => clock.nowMs() }));
     throttle.offer(effect, '', (summary) => this.#options.warn(`znode ${path} ${effect}: ${reason}${summary}`));
   }
 }

@@ -104,8 +104,7 @@ export class Upkeep {
     const { groupsOf, isMoving, znodes, seams, signal } = this.#options;
     const { name } = topic;
     const [keepMs, nowMs] = [keepHandledMsOf(topic) ?? Infinity, seams.clock.now()];
-    const removals = this.#removals.get(topic) ?? { atMs: -Infinity, isRunning: false, hasFailed: false };
-    this.#removals.set(topic, removals);
+    const removals = this.#removals.getOrInsertComputed(topic, () => ({ atMs: -Infinity, isRunning: false, hasFailed: false }));
     const everyMs = isAtLeast(this.disk?.rules.level ?? 'ok', 'full') ? 0 : Math.min(REMOVE_EVERY_MS, keepMs / 8);
     // The clock may have been set back.
     if (removals.isRunning || Math.abs(nowMs - removals.atMs) < everyMs) return;

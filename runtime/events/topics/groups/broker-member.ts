@@ -182,7 +182,7 @@ export function openBrokerGroups(
         znodes,
         processes,
         isHeldHere,
-        isProcessIdle: () => [...open.values()].every(({ isSpare }) => isSpare),
+        isProcessIdle: () => open.values().every(({ isSpare }) => isSpare),
         seams,
       });
       open.set(name, member);

@@ -62,10 +62,7 @@ export class GroupOffsets {
 
   /** Waits for exclusive access to all of the partitions, in call order. @returns a function that releases them */
   async acquire(partitions: Iterable<number>): Promise<() => void> {
-    let end: () => void = () => {};
-    const released = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: released, resolve: end } = Promise.withResolvers<void>();
     const before: Promise<void>[] = [];
     for (const partition of partitions) {
       const last = this.#releases.get(partition);
@@ -169,8 +166,7 @@ export class OffsetsOfGroups {
   }
 
   of(group: string, topic: string): GroupOffsets {
-    const topics = this.#groups.get(group) ?? new Map<string, GroupOffsets>();
-    this.#groups.set(group, topics);
+    const topics = this.#groups.getOrInsertComputed(group, () => new Map<string, GroupOffsets>());
     const known = topics.get(topic);
     if (known !== undefined) return known;
     const offsets = new GroupOffsets(this.#znodes, (partition) => offsetPath(group, topic, partition));

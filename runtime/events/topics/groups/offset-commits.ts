@@ -143,8 +143,7 @@ export class OffsetCommits {
   /** @param end  releases the partitions' offsets */
   #partOf(member: OffsetHolder, moves: readonly Move[], end: () => void): HeldOffsets {
     const { offsets, notes } = this.#options;
-    const parts = this.#parts.get(member) ?? new Set();
-    this.#parts.set(member, parts);
+    const parts = this.#parts.getOrInsertComputed(member, () => new Set());
     let noted: readonly PositionNote[] = [];
     const settle = (unsaved: readonly PositionNote[]): void => {
       for (const { settled, cursor } of moves) cursor.tracker.settle(settled);

@@ -31,9 +31,7 @@ export class JoinedRequests<Item, Answer> {
     return new Promise((resolve, reject) => {
       if (this.#byTopic.size === 0) queueMicrotask(() => this.flush());
       const waiting = { item, resolve, reject };
-      const others = this.#byTopic.get(topic);
-      if (others === undefined) this.#byTopic.set(topic, [waiting]);
-      else others.push(waiting);
+      this.#byTopic.getOrInsert(topic, []).push(waiting);
       this.#bytes += bytes;
       if (this.#bytes >= REQUEST_BYTES) this.flush();
     });

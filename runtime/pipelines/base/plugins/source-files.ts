@@ -99,8 +99,7 @@ function runImportsOf(url: string, files: SourceFiles, narrow: (text: string) =>
 function importsIn(text: string, url: string, real: Map<string, string>): readonly string[] {
   const targets = [...text.matchAll(RELATIVE_IMPORT)].flatMap(([, , specifier = '']) => targetsOf(specifier, url));
   return targets.flatMap((named) => {
-    const target = real.get(named) ?? realUrl(named);
-    real.set(named, target);
+    const target = real.getOrInsertComputed(named, () => realUrl(named));
     return target.includes('/node_modules/') ? [] : target;
   });
 }

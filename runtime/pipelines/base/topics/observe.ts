@@ -27,8 +27,7 @@ export function observeFeed(feed: EventFeed): Observable<CloudEvent> {
 
 /** Like `observeFeed`. It calls `onPosition` at once, and after each event, so that readers can merge (merging-readers.ts). */
 export function observeWithPositions(feed: EventFeed, onPosition: OnPosition): Observable<CloudEvent> {
-  const id = FEED_IDS.get(feed) ?? randomUUID();
-  FEED_IDS.set(feed, id);
+  const id = FEED_IDS.getOrInsertComputed(feed, () => randomUUID());
   return new Observable((subscriber) => {
     let { count } = feed;
     const next = (event: CloudEvent): void => {

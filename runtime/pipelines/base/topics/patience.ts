@@ -72,7 +72,7 @@ export class Patience {
         );
       }
     };
-    const mayLeave = (): boolean => [...this.#limits.keys()].some((limit) => limit.mayLeave?.());
+    const mayLeave = (): boolean => this.#limits.keys().some((limit) => limit.mayLeave?.());
     return { retry: this.#retry, givenUp, mayLeave, pause };
   }
 }

@@ -54,8 +54,7 @@ export class KeyGate {
   }
 
   close(keys: KeyMatcher): void {
-    let open = (): void => {};
-    const opened = new Promise<void>((resolve) => (open = resolve));
+    const { promise: opened, resolve: open } = Promise.withResolvers<void>();
     this.#closed = { keys, opened, open };
   }
 

@@ -117,8 +117,7 @@ export class Backfills {
     };
     const warn = (error: unknown) =>
       seams.log.warn(`${storedName}: the files of an earlier backfill stay: ${String(error)}`);
-    const cleanup = this.#cleanups.get(storedName) ?? remove().catch(warn);
-    this.#cleanups.set(storedName, cleanup);
+    const cleanup = this.#cleanups.getOrInsertComputed(storedName, () => remove().catch(warn));
     return cleanup;
   }
 }

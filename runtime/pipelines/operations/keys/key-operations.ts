@@ -229,7 +229,7 @@ export class KeyOperations {
 
   /** The keys for whose ends a caller waits in this process. */
   awaitedAmong({ pipeline, keys }: RemovalPage): readonly string[] {
-    const states = [...this.#running.services.keyStates.values()].find(({ storedName }) => storedName === pipeline);
+    const states = this.#running.services.keyStates.values().find(({ storedName }) => storedName === pipeline);
     return keys.filter((key) => states?.isAwaited(key));
   }
 
@@ -290,8 +290,7 @@ export class KeyOperations {
     const part = services.sharing === null ? 'set' : `set@${services.sharing.process}`;
     const openWriter = () => writerOf(storedName, services, { part });
     const { seams, closing: signal } = services;
-    const setter = this.#setters.get(intake) ?? new StateSetter({ storedName, intake, openWriter, seams, signal });
-    this.#setters.set(intake, setter);
+    const setter = this.#setters.getOrInsertComputed(intake, () => new StateSetter({ storedName, intake, openWriter, seams, signal }));
     return setter;
   }
 

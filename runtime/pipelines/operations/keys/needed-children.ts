@@ -30,7 +30,7 @@ export class NeededChildren {
 
   async #read({ pipeline, key }: Parent): Promise<ReadonlySet<string> | 'all'> {
     const { services } = this.#running;
-    const states = [...services.keyStates.values()].find(({ storedName }) => storedName === pipeline);
+    const states = services.keyStates.values().find(({ storedName }) => storedName === pipeline);
     if (states === undefined) {
       if (!(await peersOf(services).isKnown(pipeline))) return new Set();
       const needed = await services.otherPools?.childrenNeededBy(pipeline, key);

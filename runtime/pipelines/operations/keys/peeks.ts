@@ -80,8 +80,7 @@ const turns = new WeakMap<KeyStates, Promise<unknown>>();
 
 /** The callers of one commit continue together, so their next starts share a publish. */
 function sharedTurn(states: KeyStates): Promise<unknown> {
-  const turn = turns.get(states) ?? nextTurn().then(() => turns.delete(states));
-  turns.set(states, turn);
+  const turn = turns.getOrInsertComputed(states, () => nextTurn().then(() => turns.delete(states)));
   return turn;
 }
 

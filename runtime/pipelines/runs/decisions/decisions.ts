@@ -92,7 +92,7 @@ export class Decisions implements CommitPart {
   }
 
   get needsStarts(): boolean {
-    return this.#unstored.size > 0 || [...this.#sweeps.values()].some(({ isCaughtUp }) => !isCaughtUp);
+    return this.#unstored.size > 0 || this.#sweeps.values().some(({ isCaughtUp }) => !isCaughtUp);
   }
 
   get cancelledCount(): number {
@@ -101,7 +101,7 @@ export class Decisions implements CommitPart {
 
   /** Why tasks wait, for `status`. */
   get holdUp(): string | null {
-    const sweep = [...this.#sweeps.values()].find((one) => one.barsTasks);
+    const sweep = this.#sweeps.values().find((one) => one.barsTasks);
     if (sweep === undefined) return null;
     return `the cancel of a selection ${sweep.isCaughtUp ? 'has not reached them yet' : 'waits for earlier events'}`;
   }
