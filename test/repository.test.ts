@@ -6,7 +6,6 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { INTERNAL_CODES, PUBLIC_CODES } from '../core/kit/error-codes.ts';
-import { NODE_LINES } from './ci/node-lines.ts';
 import { ALWAYS, selectTests } from './ci/selection.ts';
 import { readDurations } from './support/durations.ts';
 import { importProblem } from './support/import-rules.ts';
@@ -348,9 +347,6 @@ repository('every test file is run, by npm test, by a stage of .ci/run or by a s
   assert.match(ci, /^tests 'npm test' npm test --ignore-scripts$/m);
   assert.match(ci, /^tests '.*' node dist\/test\/run\.js "\$\{chosen\[@\]\}"$/m);
   assertNone([...ALWAYS, ...MAIN_FEATURES].filter((name) => !names.includes(`${name}.test.ts`)));
-  assertNone(Object.keys(NODE_LINES).filter((line) => !ci.includes(`"node-${line}@npm:`)));
-  const starts = Object.values(NODE_LINES).flat();
-  assertNone(starts.filter((start) => !names.some((name) => name.startsWith(start))));
 });
 
 repository('a unit test lies where its subject does', () => {

@@ -1,10 +1,9 @@
 /**
- * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--shake SEED] [--on NODE=PART,PART …] [part of a path …]`.
+ * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--shake SEED] [part of a path …]`.
  *
  * Runs a few processes at a time, prints a line for each file and the whole output of those that failed, and closes with
  * `N passed, N failed, N skipped`. Without a part of a path it runs what `npm test` runs (support/test-files.ts). A part that no
  * file has fails the run, and so does a run in which no test passed. `--slow` adds the files that are too slow for `npm test`.
- * `--on` adds the files of these parts once more, on the Node.js whose program it names.
  * `--shake` changes the timing of disks and threads (support/shake-preload.cts).
  */
 import { availableParallelism } from 'node:os';
@@ -28,7 +27,6 @@ const { values, positionals: filters } = parseArgs({
   options: {
     slow: { type: 'boolean', default: false },
     shake: { type: 'string' },
-    on: { type: 'string', multiple: true, default: [] },
     jobs: { type: 'string', default: String(Math.min(JOBS_MAX, Math.ceil(JOBS_A_CORE * availableParallelism()))) },
   },
 });
@@ -45,13 +43,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   });
 }
 
-const files = [
-  ...findKnown(values.slow ? [...filters, ...slowFiles()] : filters),
-  ...values.on.flatMap((text) => {
-    const [node = '', parts = ''] = text.split('=');
-    return findKnown(parts.split(',')).map((file) => ({ ...file, node }));
-  }),
-];
+const files = findKnown(values.slow ? [...filters, ...slowFiles()] : filters);
 const queue = groupFiles(files);
 const results: FileResult[] = [];
 
@@ -88,7 +80,7 @@ function progress(): string {
 }
 
 function describeResult({ file, passed, failed, problems, output, tookMs, processorSeconds }: FileResult): string {
-  const name = file.node === undefined ? file.name : `${file.name} on ${file.node}`;
+  const { name } = file;
   const seconds = `${(tookMs / 1000).toFixed(1)} s, processor ${processorSeconds.toFixed(1)} s`;
   if (failed === 0) return `ok    ${name}  (${passed}, ${seconds})`;
   return [
@@ -107,7 +99,7 @@ function quote(text: string): string {
 function summarize({ file, output, problems }: FileResult): string {
   const seeds = ['SEED', 'SEEDS'].filter((name) => name in process.env).map((name) => `${name}=${process.env[name]}`);
   const flags = shake === undefined ? [] : ['--shake', shake];
-  const command = [...seeds, file.node ?? 'node', 'dist/test/run.js', ...flags, file.name].join(' ');
+  const command = [...seeds, 'node', 'dist/test/run.js', ...flags, file.name].join(' ');
   return `\nFAILED: ${file.name}\n${quote([...summarizeFailures(output), ...problems].join('\n'))}\nto repeat it: ${command}`;
 }
 

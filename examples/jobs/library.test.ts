@@ -18,7 +18,7 @@ const children = new Map<string, ChildProcess>();
 let [url, output] = ['', ''];
 
 function start(name: string): void {
-  const child = spawn(process.execPath, ['--import', import.meta.resolve('tsx'), resolve(`${name}.ts`)], {
+  const child = spawn(process.execPath, [resolve(`${name}.ts`)], {
     env,
     cwd: folder,
   });

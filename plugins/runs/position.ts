@@ -59,7 +59,7 @@ function isSureToBeUndone({ status, result, undo }: StepRecord): boolean {
  * That is a guess, and only helps you find runs. Short numbers stay, because they are often a status code.
  */
 export function causeOf(error: string, key: string): string {
-  const word = new RegExp(`(?<![\\w-])${key.slice(0, ERROR_CHARS_MAX).replace(/\W/g, '\\$&')}(?![\\w-])`, 'g');
+  const word = new RegExp(`(?<![\\w-])${RegExp.escape(key.slice(0, ERROR_CHARS_MAX))}(?![\\w-])`, 'g');
   return error
     .replace(word, '…')
     .replace(/ \(number \d+\)/g, '')

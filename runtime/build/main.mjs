@@ -12,6 +12,10 @@ const TOOLS = ['typescript', 'esbuild', 'acorn', 'google-proto-files', '@exodus/
 const PAGE = 'runtime/page';
 const flags = process.argv.slice(2);
 
+await import('#node-version').catch(({ message }) => {
+  console.error(message);
+  process.exit(1);
+});
 process.chdir(`${import.meta.dirname}/../..`);
 if (flags.includes('--clean')) remove('dist');
 else if (flags.includes('--pack')) await pack();
@@ -28,8 +32,6 @@ function install() {
 }
 
 function compile(options) {
-  // Earlier releases replaced the compiler's output, which it would not write again.
-  if (existsSync('dist/modules')) remove('dist/.tsbuildinfo', 'dist/.site.tsbuildinfo', 'dist/runtime', 'dist/modules');
   // The page needs the types of the first project.
   for (const project of ['.', PAGE])
     run(process.execPath, ['node_modules/typescript/bin/tsc', '-b', project, ...options]);
@@ -51,12 +53,14 @@ async function pack() {
   const { bundleReplica } = await import('../../dist/runtime/build/bundles.js');
   const { writeTracedFiles } = await import('../../dist/runtime/build/traced-files.js');
   const { writeCommonJsTypes } = await import('../../dist/runtime/build/commonjs-types.js');
+  const { ignoreUnusedTypes } = await import('../../dist/runtime/build/unused-types.js');
   await inlineLibrary();
   const { lookAtCache, runWarmCache } = await import('../../dist/runtime/cli/warm-cache.js');
   const library = packLibrary();
   await bundleReplica();
   writeTracedFiles(library);
   writeCommonJsTypes();
+  ignoreUnusedTypes();
   if (existsSync('test')) (await import('../../dist/test/link-tests.js')).linkTests(library);
   // For a checkout's first start. After an edit, the next start adds what has changed.
   if (!lookAtCache().isFilled) await runWarmCache();

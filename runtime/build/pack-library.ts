@@ -3,8 +3,8 @@
  * path there as in `dist`, so relative imports and new threads stay in the pack. It is a stub that reads the pack, or a copy of a module
  * that cannot be packed.
  *
- * We pack for a measured reason: a restart takes 0.37 s of processor time and 110 MiB. Plain modules with Node.js's compile cache take
- * 0.89 s and 213 MiB.
+ * We pack for a measured reason. A restart with a stream and a job takes 0.85 s of processor time and 127 MiB. With rolldown's split
+ * bundle and Node.js's compile cache it takes 1.33 s and 147 MiB, and with plain modules 1.93 s (Node.js 26.15, on a busy machine).
  */
 
 import { createHash } from 'node:crypto';

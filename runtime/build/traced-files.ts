@@ -31,7 +31,7 @@ export function writeTracedFiles(library: Library): void {
   // The entry points import it as `#packaging`. Bundlers get ../bundled.ts instead, so they never meet an optional package.
   replace(
     join(PACKED, 'runtime/kit/packaging.mjs'),
-    "export { load } from './library.js';\nexport const forTracers = () => import('./traced-files.cjs');\n",
+    "import '#node-version';\nexport { load } from './library.js';\nexport const forTracers = () => import('./traced-files.cjs');\n",
   );
 }
 

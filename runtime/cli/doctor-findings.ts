@@ -48,7 +48,6 @@ export interface CacheFact {
 }
 
 const MIB = 1024 * 1024;
-const NODE_MIN = [20, 11] as const;
 const FILES_MIN = 4096;
 /** Memory of a replica with a small tree, and of the rest of the process. */
 const REPLICA_BYTES = 64 * MIB;
@@ -58,18 +57,6 @@ const FREE_BYTES_WARN = 2048 * MIB;
 const SYNC_MS_WARN = 20;
 const CLOCK_MIN_MS = Date.UTC(2025, 0, 1);
 const CLOCK_SLACK_MS = 60_000;
-
-/** @param version  `20.11.1` */
-export function judgeNode(version: string): Finding {
-  const [major = 0, minor = 0] = version.split('.').map(Number);
-  const isEnough = major > NODE_MIN[0] || (major === NODE_MIN[0] && minor >= NODE_MIN[1]);
-  return finding(
-    'node',
-    isEnough ? 'ok' : 'fail',
-    `Node.js ${version}`,
-    `install Node.js ${NODE_MIN.join('.')} or newer`,
-  );
-}
 
 export function judgeCache({ isFilled, isWritable }: CacheFact): Finding {
   const advice =

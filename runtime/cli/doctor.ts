@@ -51,7 +51,6 @@ import {
   judgeDisk,
   judgeFiles,
   judgeMemory,
-  judgeNode,
   judgePort,
   judgeRunning,
   type PortFact,
@@ -116,7 +115,8 @@ async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {
     });
   }
   return [
-    judgeNode(process.versions.node),
+    // On one that is too old, the command has already ended.
+    { check: 'node', level: 'ok', found: `Node.js ${process.versions.node}`, advice: null },
     judgeCache(lookAtCache()),
     judgeMemory(availableBytes(ensemble), ensemble.servers.length),
     judgeFiles(openFilesLimit()),

@@ -10,18 +10,15 @@ import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../core/kit/errors.ts';
 import { SEARCH_PLACES } from '../app/config/find.ts';
 import { packageUrl } from '../kit/own-files.ts';
-import { stripsTypes } from '../kit/typescript-modules.ts';
 import { ExitCode } from './base/exit-code.ts';
 import { JOBS_DEMO, json, STREAMS_DEMO, starterFiles, TEST_FILE } from './starter-files.ts';
 
 /** @returns the exit code: 1 if a file already exists or cannot be written */
 export function runInit(directory: string): ExitCode {
   const root = resolve(directory);
-  // .mjs is a module in every project. Node.js runs TypeScript from 22.18 on, and before that with tsx.
-  const isTyped = existsSync(join(root, 'tsconfig.json')) && (stripsTypes() || isInstalledIn(root, 'tsx'));
-  const extension = isTyped ? 'mts' : 'mjs';
-  const runner = isTyped && !stripsTypes() ? 'npx tsx' : 'node';
-  const scripts = { start: `${runner} ${JOBS_DEMO}`, test: `${runner} --test ${TEST_FILE}` };
+  // Both are ES modules in every project.
+  const extension = existsSync(join(root, 'tsconfig.json')) ? 'mts' : 'mjs';
+  const scripts = { start: `node ${JOBS_DEMO}`, test: `node --test ${TEST_FILE}` };
   // Many projects have a folder of this name, which git must not ignore.
   const data = existsSync(join(root, 'data')) ? 'threadkeeper-data' : 'data';
   const manifest = { name: 'my-app', private: true, type: 'module', scripts };
@@ -55,7 +52,7 @@ export function runInit(directory: string): ExitCode {
       'Next:',
       ...(place === '' ? [] : [`  cd ${place}`]),
       ...(isInstalledIn(root, 'threadkeeper') ? [] : [`  npm install ${packageFrom(root)}`]),
-      `  ${runner} ${STREAMS_DEMO}`,
+      `  node ${STREAMS_DEMO}`,
       `  ${scripts.start}`,
       `  ${scripts.test}`,
       '',

@@ -1,5 +1,6 @@
 /** The summary that `start` prints at a terminal once everything runs: addresses, directories, pipelines, and commands to try. */
 
+import { styleText } from 'node:util';
 import { flowOf } from '../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../core/events/plan/outline.ts';
 import type { RunningPorts } from '../app/assembly/parts/part.ts';
@@ -26,7 +27,8 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
   const { ensemble, pipelines } = config;
   const { connectString, clientPorts } = ready;
   const [port = null] = clientPorts;
-  const style = (code: number, text: string): string => (hasColors ? `\u001b[${code}m${text}\u001b[0m` : text);
+  const style = (format: 'green' | 'dim', text: string): string =>
+    hasColors ? styleText(format, text, { validateStream: false }) : text;
   const isConnected = port === null && connectString !== '';
   const page = isConnected ? 'readyz' : 'commands';
   const rows: readonly SummaryLine[] = [
@@ -45,14 +47,15 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
     ...firstQuery(pipelines, option),
   ];
   return [
-    `${style(32, 'ready')} in ${ready.ms} ms`,
+    `${style('green', 'ready')} in ${ready.ms} ms`,
     '',
-    ...rows.map(([head, text]) => `  ${style(2, head.padEnd(10))} ${printable(text)}`),
+    ...rows.map(([head, text]) => `  ${style('dim', head.padEnd(10))} ${printable(text)}`),
     '',
     ...commands.map(
-      (command, index) => `  ${index === 0 ? style(2, 'try'.padEnd(10)) : ' '.repeat(10)} npx threadkeeper ${command}`,
+      (command, index) =>
+        `  ${index === 0 ? style('dim', 'try'.padEnd(10)) : ' '.repeat(10)} npx threadkeeper ${command}`,
     ),
-    `  ${style(2, 'stop'.padEnd(10))} Ctrl-C`,
+    `  ${style('dim', 'stop'.padEnd(10))} Ctrl-C`,
     '',
   ].join('\n');
 }

@@ -96,7 +96,10 @@ class MapRecipes implements Recipes {
   }
 
   async followGroup({ path, own, onMembers }: Group, signal: AbortSignal): Promise<void> {
-    const group = this.#groups.getOrInsertComputed(path, () => new BehaviorSubject<ReadonlyMap<string, Buffer>>(new Map()));
+    const group = this.#groups.getOrInsertComputed(
+      path,
+      () => new BehaviorSubject<ReadonlyMap<string, Buffer>>(new Map()),
+    );
     const sorted = (members: [string, Buffer][]) => new Map(members.sort(([a], [b]) => (a < b ? -1 : 1)));
     const updates = own?.data$.subscribe((data) => group.next(sorted([...group.value, [own.id, Buffer.from(data)]])));
     const subscription = group.subscribe(onMembers);

@@ -149,7 +149,10 @@ export class MemoryEventLog implements EventLogAccess {
   /** Topics are never removed here, so nothing ends the watch. */
   #forgottenIn(topic: string): ForgottenIds {
     const follow = this.notices.until(new AbortController().signal);
-    const forgotten = this.#forgotten.getOrInsertComputed(topic, () => new ForgottenIds(topic, () => this.#clock.now(), follow));
+    const forgotten = this.#forgotten.getOrInsertComputed(
+      topic,
+      () => new ForgottenIds(topic, () => this.#clock.now(), follow),
+    );
     return forgotten;
   }
 

@@ -636,6 +636,11 @@ export class TestTopology extends CoordinatedOperations {
     await Promise.all([this.#consumers.finish('all'), this.#parts.pipelines.close()]);
     this.#parts.stop();
   }
+
+  /** Calls `close`, for `await using`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
 }
 
 async function readConfig(

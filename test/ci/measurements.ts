@@ -2,7 +2,7 @@
 
 import type { Durations } from '../support/durations.ts';
 
-/** See `describeResult` in run.ts. It matches no failure, no run on another Node.js and no test of an earlier release. */
+/** See `describeResult` in run.ts. It matches no failure, and no test of an earlier release. */
 const PASSED = /^ *\d+\/\d+, \d+ s {2}ok +(\S+) {2}\(\d+, ([\d.]+) s, processor ([\d.]+) s\)\r?$/gm;
 /** The first line of the plan. */
 const COMMIT = /^commit ([\da-f]{40})\r?$/m;

@@ -10,7 +10,6 @@ import { readDurations } from '../support/durations.ts';
 import { isAvailable, RELEASES, THIS_CHECKOUT, UNNUMBERED } from '../support/releases.ts';
 import { isInNpmTest, listTestFiles, plainName, RELEASE } from '../support/test-files.ts';
 import { History } from './history.ts';
-import { NODE_LINES, olderLinesOf } from './node-lines.ts';
 import { MINUTES, type Reason, secondsOf, selectTests } from './selection.ts';
 import { toolsFor } from './tools.ts';
 
@@ -57,17 +56,13 @@ function printPlan(): void {
 }
 
 /** `npm test` is a stage of its own, and goes by the table in the working tree. */
-function runnerArguments(folder: string): string[] {
+function runnerArguments(): string[] {
   const current = readDurations(THIS_CHECKOUT);
-  const onLines = Object.keys(NODE_LINES).map((line) => {
-    const files = [...chosen.keys()].filter((name) => olderLinesOf(name).includes(line));
-    return `--on=${join(folder, `node_modules/node-${line}/bin/node`)}=${files.join()}`;
-  });
-  return [...[...chosen.keys()].filter((name) => !isInNpmTest(current, name)), ...onLines];
+  return [...chosen.keys()].filter((name) => !isInNpmTest(current, name));
 }
 
 printPlan();
 if (values.into !== undefined) {
-  writeFileSync(join(values.into, 'arguments'), runnerArguments(values.into).join('\n'));
+  writeFileSync(join(values.into, 'arguments'), runnerArguments().join('\n'));
   writeFileSync(join(values.into, 'tools'), tools.join('\n'));
 }

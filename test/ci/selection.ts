@@ -3,7 +3,6 @@
 import { createHash } from 'node:crypto';
 import { type Durations, processorSecondsOf } from '../support/durations.ts';
 import { isInNpmTest, plainName, SOAK } from '../support/test-files.ts';
-import { olderLinesOf } from './node-lines.ts';
 
 /** Beside `npm test`, which has a few seeds of the world: the kills, the power cuts, old data, Nexmark and Apache Kafka. */
 export const ALWAYS = [
@@ -93,7 +92,7 @@ function thoseThatFit(names: readonly string[], room: number, sizeOf: (name: str
 
 /** What a file adds to the run. */
 export function secondsOf(durations: Durations, name: string): number {
-  return WALL_PER_PROCESSOR_SECOND * processorSecondsOf(durations, name) * (1 + olderLinesOf(name).length);
+  return WALL_PER_PROCESSOR_SECOND * processorSecondsOf(durations, name);
 }
 
 /**

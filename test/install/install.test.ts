@@ -12,8 +12,9 @@ import { promisify } from 'node:util';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { statusOf } from '../support/http-status.ts';
-import { ADD_COMMANDS, newUserEnvironment } from '../support/packages.ts';
+import { ADD_COMMANDS, newUserEnvironment, OLD_NODE } from '../support/packages.ts';
 import { PageLinks } from '../support/page-links.ts';
+import { entriesOf } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -47,6 +48,20 @@ console.log(stat, client, handler, test);
 const MISSPELT = `
 import { start } from 'threadkeeper';
 start({ config: { ensembel: {} } });
+`;
+const THREADED = `
+import { threadId } from 'node:worker_threads';
+import { defineJob } from 'threadkeeper/workflow';
+export const where = defineJob({ name: 'where', file: import.meta.url, threads: 1, run: (): number => threadId });
+`;
+const ASKING = `
+import { defineApp } from 'threadkeeper';
+import { runsOf } from 'threadkeeper/workflow';
+import { where } from './where.ts';
+await using app = defineApp({ handlers: [where], config: { ensemble: { inMemory: true } } });
+const jobs = runsOf(app, where);
+const { key } = await jobs.start({});
+console.log('on thread', await jobs.result(key));
 `;
 
 async function run(command: string, args: readonly string[], cwd: string): Promise<string> {
@@ -97,6 +112,36 @@ t('the package type-checks at every door, and runs what init writes', async () =
   } finally {
     await client.close();
     assert.is(await running.signal('SIGTERM'), 0);
+  }
+});
+
+t('a plugin in TypeScript runs on a thread, without tsx', async () => {
+  writeFileSync(join(project, 'where.ts'), THREADED);
+  writeFileSync(join(project, 'ask.ts'), ASKING);
+  assert.not(existsSync(join(project, 'node_modules/tsx')));
+  assert.match(await run(process.execPath, ['ask.ts'], project), /^on thread [1-9]/m);
+});
+
+t('the package has only the declaration files that an entry point reaches', () => {
+  assert.ok(existsSync(join(installed, 'dist/runtime/app/index.d.ts')));
+  assert.not(existsSync(join(installed, 'dist/runtime/cli/program.d.ts')));
+});
+
+t('on an older Node.js, the command and each entry point name the version that they need', async () => {
+  const [npm, ...adding] = ADD_COMMANDS.npm;
+  const folder = join(place.path, 'old');
+  await run(npm, [...adding, '--prefix', folder, `old-node@npm:${OLD_NODE}`], place.path);
+  const errorOf = (...args: string[]): Promise<string> =>
+    run(join(folder, 'node_modules/old-node/bin/node'), args, project).then(
+      () => 'no error',
+      (error) => error.stderr,
+    );
+  const line = 'threadkeeper needs Node\\.js 26[.\\d]* or newer, but this is 20\\.11\\.1\n';
+  assert.match(await errorOf(join(installed, 'dist/runtime/app/cli/main.js'), 'start'), new RegExp(`^${line}$`));
+  assert.match(await errorOf(join(clone, 'runtime/build/main.mjs')), new RegExp(`^${line}$`));
+  for (const entry of entriesOf(installed).map((path) => `threadkeeper${path.slice(1)}`)) {
+    assert.match(await errorOf('--input-type=module', '-e', `import '${entry}'`), new RegExp(line), entry);
+    assert.match(await errorOf('-e', `require('${entry}')`), new RegExp(line), entry);
   }
 });
 

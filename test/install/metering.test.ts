@@ -25,7 +25,7 @@ t.after.each(async () => {
 t.after(remove);
 
 async function start(...args: readonly string[]): Promise<void> {
-  const options = { cwd: project, main: 'main.ts', nodeArgs: ['--import', 'tsx'], env: { PORT: '0' } };
+  const options = { cwd: project, main: 'main.ts', env: { PORT: '0' } };
   const started = new ThreadkeeperProcess(args, options);
   service = started;
   let hasEnded = false;

@@ -3,7 +3,6 @@
 
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { stripsTypes } from '../../runtime/kit/typescript-modules.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { COMPILED, checkService, checkVersion, leadsIn, makeService, withVersion } from '../support/notary-service.ts';
@@ -27,12 +26,12 @@ t('it compiles in strict mode, without a cast', async () => {
   }
 });
 
-t('it runs as one process, under tsx', async () => {
-  await checkService([await start(['--import', 'tsx', 'main.ts'])]);
+t('it runs as one process, from its TypeScript files', async () => {
+  await checkService([await start(['main.ts'])]);
 });
 
 t('it runs as a worker and a web process, which outlives the worker', async () => {
-  const worker = await start(stripsTypes() ? ['main.ts'] : COMPILED);
+  const worker = await start(['main.ts']);
   await eventually(() => worker.polls > 0);
   await checkService([worker, await start(COMPILED, { ROLE: 'web' })]);
 });
@@ -55,7 +54,7 @@ t('a version that adds a topic waits beside the old one, and then has the lead a
     for (const name of ['main.ts', 'partner.ts']) cpSync(join(project, name), join(project, version, name));
     const code = withVersion(readFileSync(join(project, 'service.ts'), 'utf8'), version);
     writeFileSync(join(project, version, 'service.ts'), code + more);
-    return ['--import', 'tsx', `${version}/main.ts`];
+    return [`${version}/main.ts`];
   };
   const audits = `app.consume('audits', { group: 'auditors' }, () => console.log('audited')).subscribe();
     routes.post('/audits', async (c) => c.json(await app.publish('audits', { type: 'audit' }) ?? 'stored'));`;

@@ -76,11 +76,10 @@ t(
       for (const [name, content] of readPage(page).files) writeFileSync(join(cwd, name), content);
     };
     save('docs/getting-started.md');
-    const nodeArgs = ['--import', 'tsx'];
-    assert.match((await runThreadkeeper([], { cwd, nodeArgs, main: 'carts.test.ts' })).stdout, /pass 1\n/);
+    assert.match((await runThreadkeeper([], { cwd, main: 'carts.test.ts' })).stdout, /pass 1\n/);
 
     const produce = (data: string) => runThreadkeeper(['events', 'produce', 'items', '--key', 'bob', data], { cwd });
-    await whileRunning({ cwd, nodeArgs, main: 'main.ts' }, async (prints) => {
+    await whileRunning({ cwd, main: 'main.ts' }, async (prints) => {
       await prints(/^ada left tea$/m);
       await prints(/^mailing ada$/m);
       await produce('{"name":"cake"}');
@@ -90,7 +89,7 @@ t(
     });
     save('docs/schemas.md');
     save('docs/schedules.md');
-    assert.is((await runThreadkeeper([], { cwd, nodeArgs, main: 'thumbnail.ts' })).exitCode, 0);
+    assert.is((await runThreadkeeper([], { cwd, main: 'thumbnail.ts' })).exitCode, 0);
     await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
   },
 );

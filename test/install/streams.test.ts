@@ -75,7 +75,7 @@ t('a definition in TypeScript runs on two threads from the rc file alone', async
 async function runUntil(files: Record<string, string>, isDone: (output: string) => boolean): Promise<void> {
   for (const [name, content] of Object.entries(files)) writeFileSync(join(project, name), content);
   const main = join(project, 'node_modules/threadkeeper/dist/runtime/app/cli/main.js');
-  const running = await startThreadkeeper([], { cwd: project, main, nodeArgs: ['--import', 'tsx'] });
+  const running = await startThreadkeeper([], { cwd: project, main });
   try {
     await eventually(() => isDone(running.stdout + running.stderr));
     assert.is(await running.signal('SIGTERM'), 0, running.stderr);

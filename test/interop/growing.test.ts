@@ -136,7 +136,7 @@ t.before(async () => {
   await agent.install();
   const model =
     "const model = new (await import('./mock-model.ts')).MockModel(); model.pace = () => {}; console.log('the model is at', await model.listen())";
-  modelUrl = (await serve('first', `node --import tsx --input-type=module -e "${model}"`)).url;
+  modelUrl = (await serve('first', `node --input-type=module -e "${model}"`)).url;
 });
 
 t.after(async () => {

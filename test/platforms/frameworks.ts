@@ -48,7 +48,7 @@ const COMPILED = {
   isTraced: false,
   serve: 'node main.js',
 } as const;
-const COMPILER = ['@types/node@20.19.43', 'tsx@4.23.16', 'typescript@5.9.3'];
+const COMPILER = ['@types/node@26.6.13', 'tsx@4.23.16', 'typescript@5.9.3'];
 const COMMONJS = {
   'package.json': '{ "private": true }',
   'tsconfig.json': `{ "include": ["src"], "compilerOptions": { "module": "nodenext", "target": "es2022", "outDir": "dist",

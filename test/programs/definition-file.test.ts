@@ -1,4 +1,4 @@
-/** `file` and `threads` in a definition, as programs use them. Under tsx and tsc: test/install/service.test.ts. */
+/** `file` and `threads` in a definition, as programs use them. In TypeScript: test/install/service.test.ts. */
 
 import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
  * The files that the README and the first pages of the manual have their reader save. pages.test.ts runs their other programs, and
- * install/shop.test.ts those of getting-started.md, which need Zod and tsx.
+ * install/shop.test.ts those of getting-started.md, which need Zod.
  */
 
 import { appendFileSync, existsSync, rmSync } from 'node:fs';

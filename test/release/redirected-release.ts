@@ -6,11 +6,10 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { commandFile, entriesOf, entryFile, manifestOf, THIS_CHECKOUT } from '../support/releases.ts';
+import { commandFile, entriesOf, entryFile, manifestOf } from '../support/releases.ts';
 import { BORROWED, SHORTCUTS } from './last-manual.ts';
 
 const COPIED = /^(tsconfig\.json|.*\.md|llms\.txt|docs|examples|test)$/;
-const IN_TURN = 'dist/test/support/programs-in-turn.js';
 const PRODUCT_IMPORT = /^import ([^;]+?) from ['"]((?:\.\.\/|#tested\/)+(?:core|runtime|plugins)\/.+)['"];$/gm;
 
 interface Folders {
@@ -32,8 +31,6 @@ export async function redirectRelease(folders: Folders, leftOut: readonly string
   symlinkSync(join(release, 'node_modules'), join(copy, 'node_modules'));
   symlinkSync(join(change, 'bin'), join(copy, 'bin'));
   for (const [helper, code] of Object.entries(SHORTCUTS)) write(join(copy, 'dist/test', helper), code);
-  // The release's own ends too early on Node.js 26.
-  cpSync(join(THIS_CHECKOUT, IN_TURN), join(copy, IN_TURN));
   await redirectInternalImports(folders);
   redirectEntryPoints(folders);
   leaveOut(join(copy, 'dist/test/support'), leftOut);

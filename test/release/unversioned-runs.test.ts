@@ -8,7 +8,7 @@ import { retryRun, runsOf } from 'threadkeeper/workflow';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { openKafkaSite } from '../support/kafka-site.ts';
-import { builtRelease, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -17,7 +17,7 @@ import { tripOf } from './rewound-app.ts';
 import { type KillPoint, orderOf } from './unversioned-app.ts';
 
 const t = suite('release/unversioned-runs', { timeoutMs: 400_000 });
-const OLD = await builtRelease();
+const OLD = await builtRelease(RELEASES['0.1.4']);
 const KILLS: readonly KillPoint[] = ['after the upgrade', 'in the turn that holds', 'in an undo', 'after that turn'];
 const WITHIN = { withinMs: 60_000 };
 const cleanUps: (() => unknown)[] = [];

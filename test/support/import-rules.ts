@@ -222,7 +222,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   tool('testing'),
   tool('page'),
   // These entry points keep the paths that users' scripts name.
-  { from: 'runtime/app/cli/main.ts', areas: [], packages: ['#cli'], node: false },
+  { from: 'runtime/app/cli/main.ts', areas: [], packages: ['#cli'], node: true },
   appFile('testing.ts', 'runtime/testing/'),
   // `events move` creates its Kafka clients as the propagator does.
   {

@@ -48,7 +48,7 @@ export function makeShop(example = 'shop') {
 
   async function open(unpaidMs: number) {
     const options = { cwd: project, env: { ...env, PORT: '0', UNPAID_MS: String(unpaidMs) } };
-    const child = spawn(process.execPath, ['--import', 'tsx', 'main.ts'], options);
+    const child = spawn(process.execPath, ['main.ts'], options);
     children.add(child);
     child.on('exit', () => children.delete(child));
     let output = '';

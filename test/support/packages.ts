@@ -18,6 +18,8 @@ export const KAFKA_CLIENT = `@platformatic/kafka@${process.versions.node.startsW
 export const TEST_RUNNERS = ['vitest@3', 'jest@30', 'tsx@4', 'ts-jest@29', 'typescript@5'];
 export const LOADERS = ['tsx@4', '@opentelemetry/instrumentation@0.223.3'];
 export const NODE_22_20 = `node-${process.platform}-${process.arch}@22.20.0`;
+/** Too old for the package. */
+export const OLD_NODE = `node-${process.platform}-${process.arch}@20.11.1`;
 export const OTHER_RXJS = { shared: ['rxjs@7.5.0', 'rxjs@7.8.1'], older: 'rxjs@6.6.7' };
 export const TYPEDOC = ['typedoc@0.28.20', 'typedoc-plugin-markdown@4.14.1', 'typescript@5.9.3'];
 
@@ -34,7 +36,7 @@ const PRODUCT = dependenciesOf('.', ['dependencies', 'optionalDependencies']);
 /** What each test file installs. Add yours if it calls a package manager. */
 export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly string[]>>>> = {
   'install/api-reference.test.ts': { npm: TYPEDOC },
-  'install/install.test.ts': { npm: PRODUCT },
+  'install/install.test.ts': { npm: [...PRODUCT, OLD_NODE] },
   'install/jobs.test.ts': { npm: example('jobs') },
   'install/metering.test.ts': { npm: example('metering') },
   'install/order-workflow.test.ts': { npm: example('order-workflow') },

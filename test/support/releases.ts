@@ -10,6 +10,7 @@ import { buildPackage, buildPlainModules } from './old-builds.ts';
 export const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
 /** The commit of each release. We compare only with the last one. The others write the old data that has to open. */
 export const RELEASES = {
+  '0.2.0': '35b26ce62',
   '0.1.4': '54e2a96f7',
   '0.1.3': '37d40779',
   '0.1.2': '4450bf31',
@@ -17,7 +18,7 @@ export const RELEASES = {
   '0.1.0': '7c9b0a44',
 } as const;
 /** The variable may name another commit, or the folder of a built checkout. */
-export const LAST_RELEASE = process.env.LAST_RELEASE ?? RELEASES['0.1.4'];
+export const LAST_RELEASE = process.env.LAST_RELEASE ?? RELEASES['0.2.0'];
 /** The build before 0.1.0. It lacks data format 14, the index of phases and some calls, so it shows how we treat such a process. */
 export const UNNUMBERED = '167dc9f3';
 

@@ -52,8 +52,6 @@ export interface TestFile {
   readonly timeoutMs: number;
   /** How long it usually takes. */
   readonly wallSeconds?: number;
-  /** The program of another Node.js that is to run it. Default: the present one. */
-  readonly node?: string | undefined;
 }
 
 /** Every test file, by its path below test/. */
@@ -111,10 +109,8 @@ export function groupFiles(files: readonly TestFile[]): TestFile[][] {
   }
   const groups = [...byServer.values()];
   for (const [folder, count] of Object.entries(SHARING)) {
-    for (const node of new Set(files.map((file) => file.node))) {
-      const sharing = files.filter((file) => isSharing(file) && file.name.startsWith(folder) && file.node === node);
-      while (sharing.length > 0) groups.push(sharing.splice(0, count));
-    }
+    const sharing = files.filter((file) => isSharing(file) && file.name.startsWith(folder));
+    while (sharing.length > 0) groups.push(sharing.splice(0, count));
   }
   const secondsOf = (group: readonly TestFile[]) => group.reduce((sum, { wallSeconds = 0 }) => sum + wallSeconds, 0);
   return groups.sort((a, b) => secondsOf(b) - secondsOf(a));

@@ -102,15 +102,14 @@ class TestProcess {
     this.#onResult = onResult;
     const compiled = [file, ...others].map((each) => each.compiled);
     const program = others.length === 0 ? compiled : [FILES_IN_TURN, ...compiled];
-    const { node = process.execPath } = file;
-    this.#child = spawn(node, program, {
+    this.#child = spawn(process.execPath, program, {
       cwd,
       // A group of its own, so that nothing a test starts can outlive it.
       detached: true,
       env: {
         ...process.env,
         ...env,
-        PATH: `${dirname(node)}:${process.env.PATH}`,
+        PATH: `${dirname(process.execPath)}:${process.env.PATH}`,
         NO_COLOR: '1',
         FORCE_COLOR: undefined,
         // Node.js reads them at every start, which takes twice as long as the rest of it.

@@ -90,7 +90,9 @@ function hasIds(root: unknown, name: string): boolean {
 }
 
 export function modern(keywords: Keywords, document: SchemaDocument): Keywords {
-  const found = document.modern.getOrInsertComputed(keywords, () => withoutUnevaluated(modernKeywords(keywords, document.draft), document));
+  const found = document.modern.getOrInsertComputed(keywords, () =>
+    withoutUnevaluated(modernKeywords(keywords, document.draft), document),
+  );
   return found;
 }
 

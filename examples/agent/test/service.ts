@@ -53,7 +53,7 @@ export class Service {
 
   async start(): Promise<void> {
     const env = { ...process.env, PORT: '0', MODEL_URL: await this.#modelUrl, ADMIN_TOKEN: ADMIN.password };
-    const child = spawn(process.execPath, ['--import', 'tsx', 'server.ts'], { cwd: this.folder, env });
+    const child = spawn(process.execPath, ['server.ts'], { cwd: this.folder, env });
     const from = this.output.length;
     this.#processes.add(child.on('exit', () => this.#processes.delete(child)));
     for (const stream of [child.stdout, child.stderr]) {

@@ -196,7 +196,10 @@ class KafkaTopic implements Propagator {
     this.#writer = writer;
     this.#producer = producer;
     this.#claim = isState ? new SplitClaim({ cluster, writer, producer, znodes }) : null;
-    const { promise: firstFailure, resolve: onFailure } = Promise.withResolvers<void>();
+    let onFailure = (): void => {};
+    const firstFailure = new Promise<void>((resolve) => {
+      onFailure = resolve;
+    });
     this.#whenOpen = cluster.withRetries('the topic', () => this.#open(), { onFailure });
     this.#whenOpen.catch(() => {}); // reported by `opened`, and to every user of the topic
     this.opened = Promise.race([this.#whenOpen, firstFailure]);

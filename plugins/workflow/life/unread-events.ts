@@ -84,9 +84,7 @@ async function planFromOldest(turn: Turn, passing: readonly StoredEvent[]): Prom
 
 /** Whether an event has brought this start, during a cancel that has then come too late. */
 function isFromUnreadEvent({ run, workflow }: Turn, { start }: NewStart): boolean {
-  return run.early.values().some(
-    ({ event }) => carriesStart(event, workflow) && carriedIdOf(event) === start.event.id,
-  );
+  return run.early.values().some(({ event }) => carriesStart(event, workflow) && carriedIdOf(event) === start.event.id);
 }
 
 /**

@@ -39,7 +39,10 @@ export class WaitCounts {
     const fields = match.map(([name]) => name);
     const keyOf = (data: Readonly<Record<string, unknown>>) =>
       fields.some((name) => data[name] === undefined) ? INCOMPLETE : keyIn({ fields }, { type: this.#type, data });
-    const index = this.#indexes.getOrInsertComputed(JSON.stringify(fields), () => ({ from: 1, counts: new Map<string, Set<number>>() }));
+    const index = this.#indexes.getOrInsertComputed(JSON.stringify(fields), () => ({
+      from: 1,
+      counts: new Map<string, Set<number>>(),
+    }));
     for (; index.from <= this.#last; index.from += 1) {
       if (!this.#skipped.has(index.from)) continue;
       const key = keyOf(this.#dataOf(index.from));

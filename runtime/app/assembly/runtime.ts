@@ -427,6 +427,11 @@ export class Runtime extends CoordinatedOperations {
     await this.#close('drain');
   }
 
+  /** Calls `close`, for `await using`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
   /**
    * Like `close`, but finishes only running events and accepted requests: durable topics keep their backlog for the next
    * start. Use it on SIGTERM.

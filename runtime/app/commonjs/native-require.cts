@@ -4,16 +4,13 @@
  * The package needs `import()`, `import.meta` and real worker threads, so it runs outside the sandbox, loaded by Node.js itself.
  */
 
+require('#node-version');
+
 const vm: typeof import('node:vm') = require('node:vm');
 
 /** @param entry  its name, which Node.js resolves by the condition `module-sync` */
 module.exports = function nativeRequire(entry: string): unknown {
   // A sandbox replaces `process` and `node:module` with its own.
   const real: NodeJS.Process = vm.runInThisContext('process');
-  if (!Reflect.get(real.features, 'require_module')) {
-    throw new Error(
-      `require('threadkeeper') needs Node.js 20.19, 22.12 or newer, and this is ${real.version}: upgrade, or use import (in Jest with NODE_OPTIONS=--experimental-vm-modules)`,
-    );
-  }
   return real.getBuiltinModule('node:module').createRequire(__filename)(entry);
 };

@@ -125,7 +125,7 @@ function pathOf(topic: string, page?: number): string {
 
 function checkOf(erases: readonly Erase[], topicId: string): IsErased {
   const prefixLengths = [...new Set(erases.map(({ prefixLength }) => prefixLength))];
-  const byHash = new Map<string, readonly Erase[]>();
+  const byHash = new Map<string, Erase[]>();
   /** Later events need no hash. */
   const lastEnds: number[] = [];
   for (const erase of erases) {

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import type { App } from 'threadkeeper';
 import { eventually } from '../../support/eventually.ts';
-import { builtRelease, commandFile, THIS_CHECKOUT } from '../../support/releases.ts';
+import { builtRelease, commandFile, RELEASES, THIS_CHECKOUT } from '../../support/releases.ts';
 import { assert } from '../../support/suite.ts';
 import { runThreadkeeper } from '../../support/threadkeeper-process.ts';
 import { type ShopOptions, ShopProcess } from './shop-process.ts';
@@ -40,7 +40,7 @@ export class MergedCopy {
   }
 
   async open(age: 'old' | 'new', { hasTap = false, killedAt = '', name = 'totals' } = {}): Promise<ShopProcess> {
-    const root = age === 'old' ? await builtRelease() : THIS_CHECKOUT;
+    const root = age === 'old' ? await builtRelease(RELEASES['0.1.4']) : THIS_CHECKOUT;
     const options = { ...this.#options, ...(killedAt !== '' && { killedAt }) };
     const app = new ShopProcess(root, options, {
       program: PROGRAM,
@@ -51,7 +51,7 @@ export class MergedCopy {
   }
 
   async command(app: ShopProcess, line: string, age: 'old' | 'new' = 'old'): Promise<void> {
-    const main = commandFile(age === 'old' ? await builtRelease() : THIS_CHECKOUT);
+    const main = commandFile(age === 'old' ? await builtRelease(RELEASES['0.1.4']) : THIS_CHECKOUT);
     const { exitCode, stderr } = await runThreadkeeper(line.split(' '), { main, cwd: this.#options.cwd });
     assert.is(exitCode, 0, stderr + app.output);
   }

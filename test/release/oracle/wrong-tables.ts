@@ -1,4 +1,4 @@
-/** Finds the drawn definitions that release 0.1.4 runs, and that are refused since, because a table would differ from SQL. */
+/** Finds the drawn definitions that are refused because a table would differ from SQL. */
 
 import * as plugin from 'threadkeeper/plugin';
 import { definePipeline } from 'threadkeeper/streams';

@@ -8,12 +8,11 @@ const COMMIT = 'c'.repeat(40);
 const table = parseDurations('# Last recorded run: aaa\n1.0\t-\t3\ta\n2.0\t-\t2\tb\n4.0\t-\t1\tgone');
 const passed = ' 9/12, 34 s  ok    a  (7, 5.5 s, processor 1.5 s)';
 
-t("it takes today's passed files on the usual Node.js, and drops the rows of deleted files", () => {
+t("it takes today's passed files, and drops the rows of deleted files", () => {
   const log = [
     `commit ${COMMIT}`,
     passed,
     '10/12, 35 s  ok    new  (1, 0.4 s, processor 0.2 s)',
-    '11/12, 36 s  ok    a on /node-24/bin/node  (7, 9.0 s, processor 9.0 s)',
     '12/12, 37 s  FAIL  b  (1 passed, 1 failed, 9.0 s, processor 9.0 s)',
     '0.1.1: 1/1, 9 s  ok    b  (7, 9.0 s, processor 9.0 s)',
   ].join('\n');

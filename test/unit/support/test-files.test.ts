@@ -52,18 +52,6 @@ finding('unit tests share a process', () => {
   assert.equal(groups, [['scenario/long.test.ts'], ['unit/core/path.test.ts', 'unit/core/zxid.test.ts']]);
 });
 
-finding('unit tests on another Node.js share one of its processes', () => {
-  const files = findTestFiles(root.path, ['core']);
-  const groups = groupFiles([...files, ...files.map((file) => ({ ...file, node: '/another/node' }))]);
-  assert.equal(
-    groups.map((group) => group.map(({ node }) => node)),
-    [
-      [undefined, undefined],
-      ['/another/node', '/another/node'],
-    ],
-  );
-});
-
 finding('files that ask for the same server share a process, and all of them are there', () => {
   for (const name of ['apache-server', 'client-cli', 'events-move']) put(`test/interop/${name}.test.ts`, '');
   const groups = groupFiles(findTestFiles(root.path, ['interop'])).map((group) => group.map(({ name }) => name));

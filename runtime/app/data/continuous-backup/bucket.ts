@@ -246,7 +246,10 @@ export class Bucket implements Location {
   #clientOf(credentials: BackupCredentials): AwsClient {
     const { accessKeyId, secretAccessKey, sessionToken } = credentials;
     const keys = { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) };
-    const client = this.#clients.getOrInsertComputed(credentials, () => new AwsClient({ ...keys, region: this.#region, service: 's3' }));
+    const client = this.#clients.getOrInsertComputed(
+      credentials,
+      () => new AwsClient({ ...keys, region: this.#region, service: 's3' }),
+    );
     return client;
   }
 

@@ -69,7 +69,7 @@ async function wasNewest(location: Location, { name, next, endMs }: Period, atMs
 
 /** In order. A failed attempt, or a machine that has lost the lease, may have left another upload with the same number. */
 async function listCommitted(location: Location, newest: string): Promise<readonly string[]> {
-  const uploads = new Map<number, readonly string[]>();
+  const uploads = new Map<number, string[]>();
   for await (const name of location.list('moments')) {
     const number = numberOf(name);
     if (isMomentName(name) && number < numberOf(newest)) uploads.getOrInsert(number, []).push(name);

@@ -75,12 +75,7 @@ export function offsetsOf({ ends }: Contents): Pick<Manifest, 'endOffsets' | 'to
 }
 
 async function writeAt(path: string, body: Buffer, position: number): Promise<void> {
-  const file = await fs.open(path, fs.constants.O_WRONLY | fs.constants.O_CREAT, 0o600);
-  try {
-    for (let at = 0; at < body.length;)
-      at += (await file.write(body, at, body.length - at, position + at)).bytesWritten;
-    await file.datasync();
-  } finally {
-    await file.close();
-  }
+  await using file = await fs.open(path, fs.constants.O_WRONLY | fs.constants.O_CREAT, 0o600);
+  for (let at = 0; at < body.length;) at += (await file.write(body, at, body.length - at, position + at)).bytesWritten;
+  await file.datasync();
 }

@@ -11,12 +11,12 @@ export class AttemptCounts implements AttemptMeter {
   /** Prometheus would see no increase in a series that begins with the first failure. */
   expect(pipeline: string, kinds: readonly AttemptInfo['kind'][]): void {
     for (const kind of kinds) this.#attemptsOf(pipeline, kind);
-    if (kinds.includes('job') || kinds.includes('run')) entryOf(this.#runs, pipeline, noRuns);
+    if (kinds.includes('job') || kinds.includes('run')) this.#runs.getOrInsertComputed(pipeline, noRuns);
   }
 
   #attemptsOf(pipeline: string, kind: string): ReturnType<typeof noAttempts> {
-    const kinds = entryOf(this.#attempts, pipeline, () => new Map());
-    return entryOf(kinds, kind, noAttempts);
+    const kinds = this.#attempts.getOrInsertComputed(pipeline, () => new Map());
+    return kinds.getOrInsertComputed(kind, noAttempts);
   }
 
   countAttempt(
@@ -32,7 +32,7 @@ export class AttemptCounts implements AttemptMeter {
   }
 
   countRun(pipeline: string, status: string): void {
-    const statuses = entryOf(this.#runs, pipeline, noRuns);
+    const statuses = this.#runs.getOrInsertComputed(pipeline, noRuns);
     statuses[status] = (statuses[status] ?? 0) + 1;
   }
 
@@ -61,12 +61,4 @@ function add(histogram: Histogram, ms: number): void {
   const at = BUCKETS_MS.findIndex((bound) => ms <= bound);
   histogram.counts[at] = (histogram.counts[at] ?? 0) + 1;
   histogram.sumMs += ms;
-}
-
-function entryOf<Value>(map: Map<string, Value>, name: string, create: () => NoInfer<Value>): Value {
-  const known = map.get(name);
-  if (known !== undefined) return known;
-  const created = create();
-  map.set(name, created);
-  return created;
 }

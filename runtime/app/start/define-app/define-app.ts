@@ -174,6 +174,11 @@ export class App extends CoordinatedOperations {
     await this.stop();
   }
 
+  /** Calls `stop`, for `await using`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+
   /**
    * Returns a route handler that serves the web page below `base`. Use it for GET and POST.
    *

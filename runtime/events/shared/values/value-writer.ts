@@ -187,7 +187,10 @@ export class ValueWriter {
 
   #warn(path: string, effect: string, reason: string): void {
     const { clock } = this.#client;
-    const throttle = throttles.getOrInsertComputed(this.#client, () => new LogThrottle({ elapsedMs: () => clock.nowMs() }));
+    const throttle = throttles.getOrInsertComputed(
+      this.#client,
+      () => new LogThrottle({ elapsedMs: () => clock.nowMs() }),
+    );
     throttle.offer(effect, '', (summary) => this.#options.warn(`znode ${path} ${effect}: ${reason}${summary}`));
   }
 }

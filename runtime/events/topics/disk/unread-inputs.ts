@@ -68,7 +68,12 @@ export class UnreadInputs {
   async lookIfDue(topic: TopicLog): Promise<void> {
     const { definitionsOf, onChange, seams, signal } = this.#options;
     if (!removesEvents(topic)) return;
-    const look = this.#looks.getOrInsertComputed(topic, () => ({ atMs: -Infinity, isRunning: false, positions: null, holders: [] }));
+    const look = this.#looks.getOrInsertComputed(topic, () => ({
+      atMs: -Infinity,
+      isRunning: false,
+      positions: null,
+      holders: [],
+    }));
     if (!look.isRunning && seams.clock.elapsedMs() - look.atMs >= lookEveryMs(topic)) {
       [look.atMs, look.isRunning] = [seams.clock.elapsedMs(), true];
       try {

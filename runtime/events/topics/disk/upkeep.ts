@@ -104,7 +104,11 @@ export class Upkeep {
     const { groupsOf, isMoving, znodes, seams, signal } = this.#options;
     const { name } = topic;
     const [keepMs, nowMs] = [keepHandledMsOf(topic) ?? Infinity, seams.clock.now()];
-    const removals = this.#removals.getOrInsertComputed(topic, () => ({ atMs: -Infinity, isRunning: false, hasFailed: false }));
+    const removals = this.#removals.getOrInsertComputed(topic, () => ({
+      atMs: -Infinity,
+      isRunning: false,
+      hasFailed: false,
+    }));
     const everyMs = isAtLeast(this.disk?.rules.level ?? 'ok', 'full') ? 0 : Math.min(REMOVE_EVERY_MS, keepMs / 8);
     // The clock may have been set back.
     if (removals.isRunning || Math.abs(nowMs - removals.atMs) < everyMs) return;

@@ -290,7 +290,10 @@ export class KeyOperations {
     const part = services.sharing === null ? 'set' : `set@${services.sharing.process}`;
     const openWriter = () => writerOf(storedName, services, { part });
     const { seams, closing: signal } = services;
-    const setter = this.#setters.getOrInsertComputed(intake, () => new StateSetter({ storedName, intake, openWriter, seams, signal }));
+    const setter = this.#setters.getOrInsertComputed(
+      intake,
+      () => new StateSetter({ storedName, intake, openWriter, seams, signal }),
+    );
     return setter;
   }
 

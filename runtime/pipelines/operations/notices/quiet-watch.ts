@@ -59,7 +59,12 @@ export class QuietWatch implements NoticeSource {
     const outlooks = [...clocks.outlooks.values()].flat();
     if (!outlooks.some((one) => one !== null && waitsForEvents(one, seams.clock.now())))
       return void this.#measured.delete(clocks);
-    const measured = this.#measured.getOrInsertComputed(clocks, () => ({ drained: [], ofOthers: [], asks: 0, nextAskMs: 0 }));
+    const measured = this.#measured.getOrInsertComputed(clocks, () => ({
+      drained: [],
+      ofOthers: [],
+      asks: 0,
+      nextAskMs: 0,
+    }));
     const { subscription, store } = sink.intake;
     const lags = await subscription.lags();
     const hasLag = lags === null && ((await subscription.lag()) ?? 0) > 0;

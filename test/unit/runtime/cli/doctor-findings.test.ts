@@ -5,7 +5,6 @@ import {
   judgeDirectory,
   judgeFiles,
   judgeMemory,
-  judgeNode,
   judgePort,
 } from '../../../../runtime/cli/doctor-findings.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -15,13 +14,6 @@ const t = suite('cli/doctor-findings');
 const GIB = 1024 ** 3;
 const GOOD: DirectoryFact = { path: '/data', problem: null, freeBytes: 9 * GIB, syncMs: 1, newestMs: 0 };
 const NOW = Date.UTC(2026, 5, 1);
-
-t('a Node.js older than 20.11 fails', () => {
-  assert.is(judgeNode('20.11.0').level, 'ok');
-  assert.is(judgeNode('24.0.0').level, 'ok');
-  assert.is(judgeNode('20.9.0').level, 'fail');
-  assert.is(judgeNode('18.20.0').level, 'fail');
-});
 
 t('little memory and a low limit of open files are warnings', () => {
   assert.is(judgeMemory(GIB, 3).level, 'ok');
