@@ -32,7 +32,7 @@ t('the manual has at most 45 written pages and 60,000 words', () => {
   assert.ok(written.includes('docs/getting-started.md'));
   assert.ok(
     written.length <= PAGES_MAX && words <= WORDS_MAX,
-    `it has ${written.length} pages and ${words} words: move an option's rules to its doc comment, and rare cases to core/SPEC.md`,
+    `it has ${written.length} pages and ${words} words: move an option's rules to its doc comment`,
   );
 });
 
