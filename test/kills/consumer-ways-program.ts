@@ -2,7 +2,7 @@
 
 import { writeSync } from 'node:fs';
 import { start } from 'threadkeeper';
-import { troubleAt, WAYS } from '../support/consumer-ways.ts';
+import { troubleAt, WAYS } from './consumer-ways.ts';
 
 const [config = '', seed = ''] = process.argv.slice(2);
 const runtime = await start({ config: JSON.parse(config), log: () => {} });

@@ -9,7 +9,7 @@ import { defineApp, type Runtime, start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
 import { definePlugin } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
-import { ORDERS, troubleAt, WAYS } from '../support/consumer-ways.ts';
+import { ORDERS, troubleAt, WAYS } from '../kills/consumer-ways.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
