@@ -1,29 +1,30 @@
 /**
- * CRC-32 (IEEE 802.3, reflected 0xEDB88320, as zlib and java.util.zip), eight bytes a round.
- * Continue a sum by passing the previous one. Results are signed 32-bit numbers; `>>> 0` makes them unsigned.
+ * CRC-32 (IEEE 802.3, as zlib and java.util.zip) and CRC-32C (Castagnoli, the checksum of Kafka's record batches).
+ * Results are signed 32-bit numbers; `>>> 0` makes them unsigned.
  */
 
-const TABLES = crcTables(0xedb88320);
+import zlib from 'node:zlib';
 
-/** Below this, the call of a native function costs more than it saves. */
+/** `@types/node` lacks `crc32c`. */
+const native = zlib as typeof zlib & { readonly crc32c: typeof zlib.crc32 };
+const IEEE = crcTables(0xedb88320);
+const CASTAGNOLI = crcTables(0x82f63b78);
+/** Below this, the tables are faster than a call of zlib: five times for 16 bytes. */
 const NATIVE_FROM_BYTES = 256;
 
-type NativeCrc32 = (bytes: Uint8Array, previous: number) => number;
-let native: NativeCrc32 | undefined;
-
-/** Installs a faster function with the same results, unsigned: `zlib.crc32`. */
-export function useNativeCrc32(sum: NativeCrc32 | undefined): void {
-  native = sum;
-}
-
+/** Continue a sum by passing the previous one. */
 export function crc32(bytes: Uint8Array, start: number, end: number, previous: number): number {
-  if (end - start >= NATIVE_FROM_BYTES && native !== undefined)
-    return native(bytes.subarray(start, end), previous >>> 0) | 0;
-  return ~crcOf(TABLES, bytes, start, end, ~previous);
+  if (end - start < NATIVE_FROM_BYTES) return ~crcOf(IEEE, bytes, start, end, ~previous);
+  return native.crc32(bytes.subarray(start, end), previous >>> 0) | 0;
 }
 
-/** Continues a sum with the tables `t`. It inverts neither `before` nor the result. */
-export function crcOf(t: Int32Array, bytes: Uint8Array, start: number, end: number, before: number): number {
+export function crc32c(bytes: Uint8Array, start: number, end: number): number {
+  if (end - start < NATIVE_FROM_BYTES) return ~crcOf(CASTAGNOLI, bytes, start, end, -1);
+  return native.crc32c(bytes.subarray(start, end)) | 0;
+}
+
+/** Continues a sum with the tables `t`, eight bytes a round. It inverts neither `before` nor the result. */
+function crcOf(t: Int32Array, bytes: Uint8Array, start: number, end: number, before: number): number {
   let crc = before;
   let at = start;
   for (; at + 8 <= end; at += 8) {
@@ -48,7 +49,7 @@ export function crcOf(t: Int32Array, bytes: Uint8Array, start: number, end: numb
 }
 
 /** At `256 * k + b`: what byte b does to the sum once k more bytes have followed it. */
-export function crcTables(polynomial: number): Int32Array {
+function crcTables(polynomial: number): Int32Array {
   const tables = new Int32Array(8 * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;

@@ -58,7 +58,6 @@ import { JuteError, JuteReader } from '../../core/kit/jute-reader.ts';
 import { JuteWriter } from '../../core/kit/jute-writer.ts';
 import { toZxid } from '../../core/kit/zxid.ts';
 import { compressBatch, decompress } from '../../runtime/events/storage/records/batch-compression.ts';
-import { unpackZstd } from '../../runtime/events/storage/records/zstd-frames.ts';
 import { ZSTD_SAMPLES } from '../support/zstd-samples.ts';
 import { handshake } from './handshake.ts';
 import { REQUEST_SAMPLES } from './requests.ts';
@@ -244,8 +243,8 @@ export const DECODERS: readonly Decoder[] = [
   {
     name: 'zstd frame',
     samples: ZSTD_SAMPLES.map(({ frame }) => frame),
-    decode: (bytes) => unpackZstd(Buffer.from(bytes), 1 << 20),
-    refusal: RangeError,
+    decode: (bytes) => decompress('zstd', Buffer.from(bytes), 1 << 20),
+    refusal: CorruptBatchError,
   },
   { name: 'Kafka request', samples: KAFKA_REQUESTS, decode: readKafkaRequest, refusal: KafkaFormatError },
   {

@@ -191,7 +191,9 @@ const OF_STREAMS = [
 ];
 
 export const IMPORT_RULES: readonly ImportRule[] = [
-  { ...core('core/kit/encoding-standard.ts'), packages: ['@exodus/bytes'] },
+  // Decoders and checksums, which are as pure as the rest.
+  { ...core('core/kit/encoding-standard.ts'), packages: ['@exodus/bytes'], node: true },
+  { ...core('core/kit/crc32.ts'), node: true },
   core('core/kit/'),
   core('core/ensemble/*', 'core/ensemble/'),
   core('runtime/events/*', 'runtime/events/', 'core/events/'),

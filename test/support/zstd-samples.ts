@@ -1,4 +1,4 @@
-/** What the `zstd` tool (1.5.4) made of some texts: our reader needs frames that it has not written itself. */
+/** What the `zstd` tool (1.5.4) made of some texts: frames that Node.js has not written itself. */
 
 const ORDERS = Array.from({ length: 60 }, (_, index) =>
   JSON.stringify({ order: (index * 7919) % 1000, customer: `ada${index % 7}`, items: ['tea', 'milk'] }),

@@ -20,7 +20,7 @@
  * Source: `DefaultRecordBatch` of Apache Kafka, KIP-98.
  */
 
-import { crc32c } from '../../kit/crc32c.ts';
+import { crc32c } from '../../kit/crc32.ts';
 
 export const BATCH_HEADER_SIZE = 61;
 /** Bytes in front of what the field `length` counts. */

@@ -5,7 +5,7 @@
  *     file = "0" { first next } checksum        one a line; the checksum is CRC-32C of all before it
  */
 
-import { crc32c } from '../../kit/crc32c.ts';
+import { crc32c } from '../../kit/crc32.ts';
 import type { Loss } from './loss.ts';
 
 export type OffsetRange = Pick<Loss, 'first' | 'next'>;

@@ -59,7 +59,7 @@ export const options = fields({
   replicas: optional(number({ ...count, max: 1000 })),
   /** Kafka configs for a new topic, such as `{ "retention.ms": "604800000" }`. */
   settings: record(text()),
-  /** Compression for writing. Before Node.js 22.15, `zstd` falls back to `gzip`. All formats can be read. */
+  /** Compression for writing. All formats can be read. */
   compression: oneOf(['none', 'gzip', 'snappy', 'lz4', 'zstd'], 'none'),
   /** Maximum event size in bytes. Set it to what the topic's `max.message.bytes` allows. */
   eventBytesMax: number({ ...count, min: 1024, otherwise: 1_000_000 }),

@@ -2,7 +2,6 @@
 
 import {
   type CompressionAlgorithmValue,
-  compressionsAlgorithms,
   type MessageRecord,
   type NumericMap,
   ProtocolError,
@@ -40,8 +39,7 @@ export class ProduceRequests {
 
   constructor(call: CallBroker, compression: CompressionAlgorithmValue) {
     this.#call = call;
-    // Node.js writes zstd from 22.15 on. Each batch names its own codec.
-    this.#compression = compressionsAlgorithms[compression].available ? compression : 'gzip';
+    this.#compression = compression;
   }
 
   /** Sends one batch at a time for each partition. @returns the offset of its first record */

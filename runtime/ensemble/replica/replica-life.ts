@@ -6,9 +6,7 @@
 import { readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
 import { parentPort } from 'node:worker_threads';
-import zlib from 'node:zlib';
 import { invariant } from '../../../core/kit/assert.ts';
-import { useNativeCrc32 } from '../../../core/kit/crc32.ts';
 import { marked } from '../../kit/bus/own-messages.ts';
 import { toPlainError } from '../../kit/bus/plain-error.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
@@ -41,8 +39,6 @@ function loadService(module: string): Promise<LinkServiceModule> {
 /** Call it once, in a worker thread. */
 export function awaitBegin(): void {
   invariant(parentPort !== null, 'a replica runs in a worker thread');
-  // Undefined before Node.js 20.15.
-  useNativeCrc32(zlib.crc32);
   awaitNextBegin(new ThreadInbox(parentPort));
 }
 

@@ -9,7 +9,7 @@
  * owner too. Kafka's reader takes the last entry. Source: `ProducerStateManager`.
  */
 
-import { crc32c } from '../../../kit/crc32c.ts';
+import { crc32c } from '../../../kit/crc32.ts';
 import type { ProducerBatch, ProducerState } from './producer-states.ts';
 
 const VERSION = 1;

@@ -13,7 +13,7 @@
  * Kafka's index files have no checksums, so theirs are here. For a line without them, see `mayHaveExpired`.
  */
 
-import { crc32c } from '../../../kit/crc32c.ts';
+import { crc32c } from '../../../kit/crc32.ts';
 
 /** The time of records that have none. */
 export const NO_TIME_MS = -1;

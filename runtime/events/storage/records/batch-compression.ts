@@ -10,7 +10,7 @@
  * Sources: `SnappyOutputStream` of snappy-java, `Lz4BlockOutputStream` of Apache Kafka.
  */
 
-import zlib, { gunzipSync, gzipSync } from 'node:zlib';
+import { constants, gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import {
   BATCH_HEADER_SIZE,
   type Codec,
@@ -24,7 +24,6 @@ import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { decodeBlock, encodeBlock } from '../../../ensemble/storage/snappy-block.ts';
 import { packLz4, unpackLz4 } from './lz4-frames.ts';
 import { TOO_LARGE, tooLarge } from './unpacked-bytes.ts';
-import { unpackZstd } from './zstd-frames.ts';
 
 /** Speed before size: a batch waits for this. */
 const GZIP_LEVEL = 1;
@@ -35,28 +34,22 @@ const SNAPPY_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1');
 /** Its version, and the oldest that can read it. */
 const SNAPPY_HEADER = Buffer.concat([SNAPPY_MAGIC, Buffer.from([0, 0, 0, 1, 0, 0, 0, 1])]);
 
-/** Node.js has zstd from 22.15 on. */
-function native(): Pick<typeof zlib, 'gunzipSync'> & {
-  readonly zstdCompressSync?: (bytes: Uint8Array) => Buffer;
-  readonly zstdDecompressSync?: (bytes: Uint8Array, limits: { readonly maxOutputLength: number }) => Buffer;
-} {
-  return zlib;
-}
-
-/** Every reader loads this table, so it touches a codec's module only for a batch that needs it. */
+/** Every reader loads these tables, so they touch a codec's module only for a batch that needs it. */
 const UNPACK: Readonly<Record<Codec, (bytes: Buffer, bytesMax: number) => Buffer>> = {
   none: (bytes) => bytes,
   gzip: unpackGzip,
   snappy: unpackSnappy,
   lz4: (bytes, bytesMax) => unpackLz4(bytes, bytesMax),
-  zstd: (bytes, bytesMax) =>
-    native().zstdDecompressSync?.(bytes, { maxOutputLength: bytesMax }) ?? unpackZstd(bytes, bytesMax),
+  zstd: (bytes, maxOutputLength) => zstdDecompressSync(bytes, { maxOutputLength }),
 };
 
-function packerOf(codec: Codec): ((bytes: Buffer) => Buffer) | undefined {
-  if (codec === 'none') return (bytes) => bytes;
-  return { gzip: packGzip, snappy: packSnappy, lz4: packLz4, zstd: native().zstdCompressSync }[codec];
-}
+const PACK: Readonly<Record<Codec, (bytes: Buffer) => Buffer>> = {
+  none: (bytes) => bytes,
+  gzip: packGzip,
+  snappy: packSnappy,
+  lz4: (bytes) => packLz4(bytes),
+  zstd: (bytes) => zstdCompressSync(bytes),
+};
 
 let unpackedBytes = 0;
 
@@ -65,10 +58,7 @@ export function unpackedBytesSoFar(): number {
   return unpackedBytes;
 }
 
-/**
- * What is cut off may come back as far as it goes: `recordsIn` counts.
- * @throws CorruptBatchError
- */
+/** @throws CorruptBatchError */
 export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffer {
   try {
     const records = UNPACK[codec](bytes, bytesMax);
@@ -91,13 +81,11 @@ export function decompressForeign(codec: Codec, bytes: Uint8Array, bytesMax = FO
  * The batch with its records in another form; the very batch where they have it already, or would not get smaller.
  * @throws CorruptBatchError
  */
-export function compressBatch(batch: Buffer, wanted: Codec): Buffer {
-  // An older Node.js reads zstd and cannot write it. Each batch names its own codec, and clients know both.
-  const codec = packerOf(wanted) === undefined ? 'gzip' : wanted;
+export function compressBatch(batch: Buffer, codec: Codec): Buffer {
   const header = readBatchHeader(batch, 0);
   if (header.codec === codec) return batch;
   const records = decompress(header.codec, batch.subarray(BATCH_HEADER_SIZE, header.bytes), UNPACKED_BYTES_MAX);
-  const packed = (packerOf(codec) ?? packGzip)(records);
+  const packed = PACK[codec](records);
   if (header.codec === 'none' && packed.length >= records.length) return batch;
   const bytes = BATCH_HEADER_SIZE + packed.length;
   const result = Buffer.allocUnsafeSlow(bytes);
@@ -110,7 +98,7 @@ export function compressBatch(batch: Buffer, wanted: Codec): Buffer {
 function unpackGzip(bytes: Buffer, maxOutputLength: number): Buffer {
   const claimed = bytes.length < 4 ? 0 : bytes.readUInt32LE(bytes.length - 4);
   const isPlausible = claimed <= Math.min(maxOutputLength, bytes.length * GZIP_RATIO_MAX);
-  const chunkSize = Math.max(zlib.constants.Z_DEFAULT_CHUNK, isPlausible ? claimed + 1 : 0);
+  const chunkSize = Math.max(constants.Z_DEFAULT_CHUNK, isPlausible ? claimed + 1 : 0);
   return gunzipSync(bytes, { maxOutputLength, chunkSize });
 }
 

@@ -13,7 +13,6 @@ import { recordsIn } from '../../../../../../core/events/records/record-view.ts'
 import { encodeBlock } from '../../../../../../runtime/ensemble/storage/snappy-block.ts';
 import { compressBatch, decompress } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
 import { packLz4, unpackLz4 } from '../../../../../../runtime/events/storage/records/lz4-frames.ts';
-import { unpackZstd } from '../../../../../../runtime/events/storage/records/zstd-frames.ts';
 import { Prng } from '../../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../../support/seeds.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -96,13 +95,11 @@ t('snappy comes as one block from some clients', () => {
   assert.equal(decompress('snappy', encodeBlock(text), 100), text);
 });
 
-t('zstd frames of other writers are read, with and without Node.js’s own reader', () => {
+t('zstd frames of other writers are read, also several in a row', () => {
   for (const { text, frame } of ZSTD_SAMPLES) {
-    for (const unpack of [unpackZstd, (packed: Buffer, max: number) => decompress('zstd', packed, max)]) {
-      assert.is(unpack(frame, text.length).toString(), text);
-      assert.throws(() => unpack(frame, text.length - 1), Error);
-    }
-    assert.is(unpackZstd(Buffer.concat([frame, frame]), 1 << 20).toString(), text + text);
+    assert.is(decompress('zstd', frame, text.length).toString(), text);
+    assert.throws(() => decompress('zstd', frame, text.length - 1), CorruptBatchError);
+    assert.is(decompress('zstd', Buffer.concat([frame, frame]), 1 << 20).toString(), text + text);
   }
 });
 
@@ -122,9 +119,7 @@ t('records that unpack to more than allowed, or not at all, are refused', () => 
   for (const codec of CODECS) {
     for (const bytes of bombs[codec] ?? []) {
       assert.throws(() => decompress(codec, bytes, 1000), CorruptBatchError, codec);
-      // Node.js itself returns what there is of a zstd frame: the count of the records tells.
-      const unpack = codec === 'zstd' ? unpackZstd : (cut: Buffer, max: number) => decompress(codec, cut, max);
-      assert.throws(() => unpack(bytes.subarray(0, 9), 1 << 21), Error, codec);
+      assert.throws(() => decompress(codec, bytes.subarray(0, 9), 1 << 21), CorruptBatchError, codec);
     }
   }
 });
