@@ -37,7 +37,6 @@ interface PackageJson {
   readonly files: readonly string[];
   readonly scripts: Readonly<Record<string, string>>;
   readonly dependencies: Readonly<Record<string, string>>;
-  readonly optionalDependencies: Readonly<Record<string, string>>;
   readonly devDependencies: Readonly<Record<string, string>>;
   readonly peerDependencies: Readonly<Record<string, string>>;
 }
@@ -199,7 +198,6 @@ const repository = suite('repository');
 repository('imports run one way: core <- runtime <- cli; plugins and examples come in by the doors', () => {
   const dependencies = Object.keys({
     ...packageJson.dependencies,
-    ...packageJson.optionalDependencies,
     ...packageJson.devDependencies,
   });
   const runtimeDependencies = Object.keys({ ...packageJson.dependencies, ...packageJson.peerDependencies });

@@ -3,7 +3,7 @@
  * else it is UTF-8. Nothing is guessed from the content.
  */
 
-import { getBOMEncoding, legacyHookDecode, TextDecoder } from './encoding-standard.ts';
+import { decoderOf } from './encoding-standard.ts';
 import { withCode } from './errors.ts';
 import { checkOptionNames } from './option-names.ts';
 
@@ -15,7 +15,7 @@ export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
  * @param start  the first three bytes of the text, or fewer if it is shorter
  */
 export function encodingOf(start: Uint8Array): TextEncoding {
-  return getBOMEncoding(start) ?? 'utf-8';
+  return markedEncodingOf(start) ?? 'utf-8';
 }
 
 /**
@@ -24,7 +24,7 @@ export function encodingOf(start: Uint8Array): TextEncoding {
  * @returns the lowercase name from the Encoding Standard
  */
 export function encodingFrom(start: Uint8Array, named: string | undefined): string {
-  return getBOMEncoding(start) ?? new TextDecoder(named).encoding;
+  return markedEncodingOf(start) ?? decoderOf(named).encoding;
 }
 
 /**
@@ -42,7 +42,7 @@ export function decodeText(bytes: Uint8Array, encoding?: string): string {
 
 /** For text of which only the ASCII matters. Invalid bytes become U+FFFD. */
 export function decodeLossy(bytes: Uint8Array): string {
-  return legacyHookDecode(bytes);
+  return decoderOf(encodingOf(bytes)).decode(bytes);
 }
 
 /** Null if the bytes are not valid in this encoding. */
@@ -63,7 +63,7 @@ export function openDecoder(
   options: { readonly fatal?: boolean } = {},
 ): (bytes: Uint8Array, how?: { readonly stream: boolean }) => string {
   checkOptionNames('openDecoder', options, ['fatal']);
-  const decoder = new TextDecoder(encoding, options);
+  const decoder = decoderOf(encoding, options);
   return (bytes, how) => decoder.decode(bytes, how);
 }
 
@@ -77,14 +77,20 @@ export function utf8In(bytes: Buffer): string | null {
 /** Whether there is a text encoding of this name. */
 export function isEncoding(name: string): boolean {
   try {
-    return new TextDecoder(name).encoding !== '';
+    return decoderOf(name).encoding !== '';
   } catch {
     return false;
   }
 }
 
+function markedEncodingOf(start: Uint8Array): TextEncoding | null {
+  if (start[0] === 0xef && start[1] === 0xbb && start[2] === 0xbf) return 'utf-8';
+  if (start[0] === 0xff && start[1] === 0xfe) return 'utf-16le';
+  return start[0] === 0xfe && start[1] === 0xff ? 'utf-16be' : null;
+}
+
 function notText(bytes: Uint8Array, encoding: string): TypeError {
-  const text = legacyHookDecode(bytes, encoding);
+  const text = decoderOf(encoding).decode(bytes);
   const at = text.search(/[\0\ufffd]/);
   const line = text.slice(0, at).split('\n').length;
   const found = text.includes('\0') ? 'zeros, as in UTF-16 without a byte order mark,' : 'another encoding';

@@ -8,7 +8,7 @@
 import { spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, existsSync, rmSync } from 'node:fs';
 
-const TOOLS = ['typescript', 'esbuild', 'acorn', 'google-proto-files', '@exodus/bytes'];
+const TOOLS = ['typescript', 'esbuild', 'acorn', 'google-proto-files'];
 const PAGE = 'runtime/page';
 const flags = process.argv.slice(2);
 
@@ -49,12 +49,14 @@ function copyAssets() {
 
 async function pack() {
   const { packLibrary } = await import('../../dist/runtime/build/pack-library.js');
-  const { inlineLibrary } = await import('../../dist/runtime/build/inlined-library.js');
   const { bundleReplica } = await import('../../dist/runtime/build/bundles.js');
   const { writeTracedFiles } = await import('../../dist/runtime/build/traced-files.js');
   const { writeCommonJsTypes } = await import('../../dist/runtime/build/commonjs-types.js');
+<<<<<<< HEAD
   const { ignoreUnusedTypes } = await import('../../dist/runtime/build/unused-types.js');
   await inlineLibrary();
+=======
+>>>>>>> 84984686f (Use node:sqlite alone, and depend on @exodus/bytes)
   const { lookAtCache, runWarmCache } = await import('../../dist/runtime/cli/warm-cache.js');
   const library = packLibrary();
   await bundleReplica();

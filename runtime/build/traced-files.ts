@@ -7,22 +7,12 @@ import { join } from 'node:path';
 import { DIST, filesIn, type Library, PACKED, replace } from './pack-library.ts';
 
 /** What is loaded with `createRequire`, or read by a computed name. */
-const REQUIRED = ['cosmiconfig/dist/Explorer.js', 'piscina', 'semver', 'libsql'];
+const REQUIRED = ['@exodus/bytes/encoding.js', 'cosmiconfig/dist/Explorer.js', 'piscina', 'semver'];
 const IMPORTED = ['@dagrejs/dagre', 'preact', 'preact/hooks', 'preact/jsx-runtime'];
 const READ = [
   'uplot/dist/uPlot.esm.js',
   'uplot/dist/uPlot.min.css',
   ...['api', 'descriptor', 'source_context', 'type'].map((name) => `protobufjs/google/protobuf/${name}.proto`),
-];
-/** libsql computes the name of its binary. */
-const BINARIES = [
-  'darwin-arm64',
-  'darwin-x64',
-  'linux-arm64-gnu',
-  'linux-arm64-musl',
-  'linux-x64-gnu',
-  'linux-x64-musl',
-  'win32-x64-msvc',
 ];
 const OWN_FILES = /\.(pack|bundle|bundled\.cjs|proto|css)$|^runtime\/page\/.*\.js$/;
 
@@ -47,7 +37,7 @@ function listOf({ files, packed }: Library): string {
   return [
     '// Never runs. It shows file tracers what the package loads.',
     ...calls('import', [...modules.map((path) => `../../${path}`), ...packagesOf('laterImports'), ...IMPORTED]),
-    ...calls('require', [...packagesOf('imports'), ...REQUIRED, ...BINARIES.map((name) => `@libsql/${name}`)]),
+    ...calls('require', [...packagesOf('imports'), ...REQUIRED]),
     ...calls('require.resolve', READ),
     `const fs = require("fs"), path = require("path");`,
     ...[...assets, '../package.json'].map((name) => `fs.readFileSync(path.join(__dirname, '../../../${name}'));`),

@@ -2,15 +2,14 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, readdirSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { StoreDamageError } from '../../core/events/store/ordered-store.ts';
 import { openStore, removeStore, verifyStore } from '../../runtime/events/store/open-store.ts';
-import { connect } from '../../runtime/events/store/sqlite-connection.ts';
 import { STORE_FILE } from '../../runtime/events/store/sqlite-engine.ts';
 import { nodeFileSystem } from '../../runtime/kit/files/file-system.ts';
 import { assertAtRound, saveRound } from '../kills/store-rounds.ts';
@@ -40,7 +39,7 @@ async function savedRound(directory: string): Promise<number> {
 function copyBeforeCheckpoint({ older, newer, to }: Record<'older' | 'newer' | 'to', string>): void {
   const [name = ''] = readdirSync(newer).sort();
   cpSync(newer, `${to}-source`, { recursive: true });
-  const database = new (createRequire(import.meta.url)('libsql'))(join(older, name));
+  const database = new DatabaseSync(join(older, name));
   database.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0');
   database.exec(`ATTACH '${join(`${to}-source`, name)}' AS newer; BEGIN`);
   for (const { name: table } of database.prepare("SELECT name FROM sqlite_master WHERE type = 'table'").all())
@@ -126,11 +125,7 @@ t('on a full disk saves fail and reads continue, and with room again nothing is 
 
 t('the store works in a worker thread, and is free again when the thread is terminated', async () => {
   const directory = join(root.path, 'thread');
-  const database = connect();
-  const isLibsql = database.isTransaction === undefined;
-  database.close();
-  // libsql aborts the process if its thread is terminated while it reads the arguments of a call.
-  for (const mode of isLibsql ? ['stuck', 'stuck'] : ['stuck', 'endless', 'endless']) {
+  for (const mode of ['stuck', 'endless', 'endless']) {
     const worker = new Worker(PROGRAM, { argv: [directory, mode], stdout: true });
     const [saved] = await once(worker.stdout, 'data');
     await worker.terminate();

@@ -1,17 +1,23 @@
 /** A driver for the `sql` handler: a SQLite file that outlives the bank's disk. */
 
-import Database from 'libsql';
+import { DatabaseSync, type SQLInputValue } from 'node:sqlite';
 import type { SqlDatabase, SqlStatement } from '../../plugins/handlers/sql/connection.ts';
 
 export default function openDatabase({ file }: { readonly file: string }): SqlDatabase {
-  const database = new Database(file);
+  const database = new DatabaseSync(file);
   database.exec('PRAGMA busy_timeout = 30000; PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF');
-  const run = database.transaction((statements: readonly SqlStatement[]) => {
-    for (const { sql, params } of statements) database.prepare(sql).run([...params]);
-  });
+  const query = ({ sql, params }: SqlStatement) => database.prepare(sql).all(...(params as SQLInputValue[]));
   return {
-    query: async ({ sql, params }) => database.prepare(sql).all([...params]) as Record<string, unknown>[],
-    transaction: async (statements) => run(statements),
+    query: async (statement) => query(statement).map((row) => ({ ...row })),
+    async transaction(statements) {
+      database.exec('BEGIN');
+      try {
+        for (const statement of statements) query(statement);
+        database.exec('COMMIT');
+      } finally {
+        if (database.isTransaction) database.exec('ROLLBACK');
+      }
+    },
     close: async () => void database.close(),
   };
 }

@@ -225,5 +225,5 @@ const loaded = linesOf(STEPS).filter((id) => id.startsWith('load-'));
 assert.equal(new Set(loaded).size, loaded.length);
 const steps = linesOf(STEPS).filter((id) => !/^(edit|load)-/.test(id));
 assert.deepEqual(steps, ['first', 'beside-dev', 'beside-server', 'slow', 'SIGTERM', 'last']);
-assert.doesNotMatch(output, /libsql|ExperimentalWarning: SQLite|Module not found|Critical dependency/);
+assert.doesNotMatch(output, /ExperimentalWarning: SQLite|Module not found|Critical dependency/);
 process.exit();

@@ -1,8 +1,8 @@
 /** For examples/analytics: seeded hits, their access log, and their tables as SQLite computes them. */
 
 import { join, resolve } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { pathToFileURL } from 'node:url';
-import { connect } from '../../runtime/events/store/sqlite-connection.ts';
 import { Prng } from '../simulation/prng.ts';
 import { bytesIn } from '../support/folder-bytes.ts';
 
@@ -91,7 +91,7 @@ const QUERIES = {
 };
 
 export function sqlTablesOf(hits: readonly Hit[]): Record<keyof typeof QUERIES, unknown> {
-  const database = connect();
+  const database = new DatabaseSync(':memory:');
   const rowsOf = (sql: string): unknown =>
     JSON.parse(
       (database.prepare(`SELECT json_group_array(json(result)) AS list FROM (${sql})`).get() as { list: string }).list,

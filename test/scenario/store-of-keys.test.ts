@@ -2,11 +2,11 @@
 
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { StatementSync } from 'node:sqlite';
 import { storeEvent } from '../../core/events/state/record-format.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { DiskStore } from '../../runtime/events/store/disk-store.ts';
-import { connect } from '../../runtime/events/store/sqlite-connection.ts';
 import { SqliteEngine } from '../../runtime/events/store/sqlite-engine.ts';
 import { eventually } from '../support/eventually.ts';
 import { filesWith } from '../support/marked-files.ts';
@@ -249,15 +249,13 @@ t('while the store cannot be saved, the log says why, a stop finishes, and no st
 
 t("a read error that is the machine's fault reopens the store, and rebuilds nothing", async () => {
   await sendAll(await restart('unreadable'), 'in', 'first');
-  const probe = connect();
-  const statements = Object.getPrototypeOf(probe.prepare('SELECT 1'));
+  const statements = StatementSync.prototype;
   const { get } = statements;
   let reads = 0;
-  statements.get = function (...args: unknown[]) {
+  statements.get = function (this: StatementSync, ...args: unknown[]) {
     // At the head, at a page, and later.
-    if ([1, 3, 7].includes(++reads))
-      throw Object.assign(new Error('disk I/O error'), { [reads === 3 ? 'rawCode' : 'errcode']: 266 });
-    return get.apply(this, args);
+    if ([1, 3, 7].includes(++reads)) throw Object.assign(new Error('disk I/O error'), { errcode: 266 });
+    return Reflect.apply(get, this, args);
   };
   try {
     const app = await restart('unreadable');
@@ -265,7 +263,6 @@ t("a read error that is the machine's fault reopens the store, and rebuilds noth
     await untilAll(app, ['first', 'second']);
   } finally {
     statements.get = get;
-    probe.close();
   }
   assert.match(lines.join(), /cannot be read: disk I\/O error/);
   assert.not.match(lines.join(), /rebuil/);

@@ -31,7 +31,7 @@ export const ADD_COMMANDS = {
 
 type Manager = keyof typeof ADD_COMMANDS;
 
-const PRODUCT = dependenciesOf('.', ['dependencies', 'optionalDependencies']);
+const PRODUCT = dependenciesOf('.', ['dependencies']);
 
 /** What each test file installs. Add yours if it calls a package manager. */
 export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly string[]>>>> = {

@@ -1,8 +1,9 @@
 /** The SQLite database into which `query` copies. Without a path, it is SQLite's unnamed temporary file, which no kill leaves behind. */
 
+import { DatabaseSync } from 'node:sqlite';
 import { isRecord } from '../../../core/events/envelope/envelope.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
-import { connect, type Database, resultCodeOf } from '../../events/store/sqlite-connection.ts';
+import { resultCodeOf } from '../../events/store/sqlite-errors.ts';
 import { progressOf } from '../base/progress.ts';
 import { foldedName, type NamedSource, quoted } from './names.ts';
 import { COLUMNS, type RowPage } from './rows.ts';
@@ -26,13 +27,13 @@ const COLUMN_TYPES: Readonly<Record<string, string>> = {
 const DISK_FAULTS = Object.values({ IOERR: 10, FULL: 13, CANTOPEN: 14 });
 
 export class Copies {
-  readonly database: Database = connect();
+  readonly database = new DatabaseSync(':memory:');
 
   constructor(path = '') {
-    // libsql would keep the file and its sorts in memory. A sort uses as much memory as the main database's cache.
+    // A sort uses as much memory as the main database's cache.
     this.database.exec(`pragma temp_store = file; pragma cache_size = -${CACHE_KIB}`);
     this.database.prepare('attach ? as copy').run(path);
-    // A journal on disk could stay behind, and Node.js 24 ignores `off`. New pages don't enter a journal, so it stays small.
+    // A journal on disk could stay behind, and `node:sqlite` ignores `off`. New pages don't enter a journal, so it stays small.
     this.database.exec(`pragma copy.journal_mode = memory; pragma copy.page_size = ${PAGE_BYTES}`);
     this.database.exec(`pragma copy.cache_size = -${CACHE_KIB}`);
   }

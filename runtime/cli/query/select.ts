@@ -8,7 +8,7 @@
 import type { EventSelection } from '../../../core/events/envelope/event-selection.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { nearestNames } from '../../../core/kit/nearest-name.ts';
-import { columnsOf, resultCodeOf, rowsOf } from '../../events/store/sqlite-connection.ts';
+import { resultCodeOf } from '../../events/store/sqlite-errors.ts';
 import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import { UsageError } from '../base/asking.ts';
 import { Copies } from './copies.ts';
@@ -62,7 +62,12 @@ export async function select(sql: string, app: App): Promise<{ columns: readonly
   if (mistake !== null) throw new UsageError(mistake);
   const { database } = copies;
   database.exec('pragma query_only = on');
-  return { columns: columnsOf(database.prepare(sql)), rows: rowsOf(database.prepare(withRightTimes(sql, terms))) };
+  const columns = database.prepare(sql).columns();
+  // Each row is a list, because two columns may have one name. Integers are bigints, because they may have 64 bits.
+  const rows: Iterable<unknown> = database
+    .prepare(withRightTimes(sql, terms), { returnArrays: true, readBigInts: true })
+    .iterate();
+  return { columns: columns.map(({ name }) => name), rows: rows as Iterable<readonly unknown[]> };
 }
 
 function mistakeIn(sql: string, { database }: Copies): string | null {

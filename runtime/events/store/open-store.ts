@@ -10,7 +10,6 @@ import { threadBudget } from '../../kit/thread-memory.ts';
 import { DiskStore } from './disk-store.ts';
 import { removeFiles, SqliteEngine, STORE_FILE } from './sqlite-engine.ts';
 
-export { StoreEngineError } from './sqlite-connection.ts';
 export { StoreLockedError } from './sqlite-engine.ts';
 
 const MIB = 1024 * 1024;
@@ -42,8 +41,8 @@ function openEngine(directory: string, mode: 'read' | 'write'): { engine: Sqlite
 }
 
 /**
- * Creates the store if it is missing. Rejects with `StoreDamageError` (call `removeStore`, and open it again), `StoreEngineError`,
- * `StoreLockedError`, or the error of the disk.
+ * Creates the store if it is missing. Rejects with `StoreDamageError` (call `removeStore`, and open it again), `StoreLockedError`,
+ * or the error of the disk.
  */
 export async function openStore({ directory, cacheBytes }: StoreOptions): Promise<OrderedStore> {
   const { engine, head } = openEngine(directory, 'write');

@@ -1,12 +1,15 @@
 /**
- * SQLite as the store's engine: one table of numbered records. libsql closes a connection only when its statements are garbage
- * collected, so the file is attached to a connection in memory, and detached to close it.
+ * SQLite as the store's engine: one table of numbered records.
+ *
+ * LevelDB (`classic-level`) aborts the process on damaged files, and takes 380 µs for an update instead of 140 with its mapped files
+ * limited to 64 MiB. LMDB maps its whole file. SQLite's price is that saves run on the main thread, in slices of 4 ms and one longer commit.
  *
  * The file gives back the pages of deleted records (E381), and neither that nor a purge needs room for a copy.
  */
 
 import { accessSync, constants, existsSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { RecordChanges } from '../../../core/events/store/checked-tree.ts';
@@ -20,7 +23,7 @@ import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { threadBudget } from '../../kit/thread-memory.ts';
 import type { Engine } from './disk-store.ts';
 import { checkMovable, shrinksOnlyByCopy } from './old-stores.ts';
-import { connect, resultCodeOf, type Statement } from './sqlite-connection.ts';
+import { resultCodeOf } from './sqlite-errors.ts';
 
 /** The store is open already, in this process or in another. */
 export class StoreLockedError extends Error {
@@ -34,7 +37,7 @@ const NEXT_FILE = 'next.sqlite';
 const COPIES_AT_ONCE = 500;
 /** Few, because a record may have a megabyte. */
 const MOVES_AT_ONCE = 8;
-/** A call of the library costs more than a small row. */
+/** A call of SQLite costs more than a small row. */
 const ROWS_PER_PUT = 32;
 const CACHE_KIB = 1024;
 /** The thread's budget learns the size of SQLite's cache after so many reads. */
@@ -44,22 +47,12 @@ const PAGES_PER_TURN = 256;
 /** Free pages that are not worth giving back. */
 const SPARE_PAGES = 16;
 const NO_LOCKS = process.platform === 'win32' ? 'win32-none' : 'unix-none';
-const PUT = 'INSERT OR REPLACE INTO store.records VALUES (?, ?)';
-const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
+const PUT = 'INSERT OR REPLACE INTO records VALUES (?, ?)';
 const TABLE = 'records (id INTEGER PRIMARY KEY, text)';
 
 /** SQLite's primary result codes. */
 const BUSY = 5;
 const MACHINE_FAULTS = new Set(Object.values({ PERM: 3, NOMEM: 7, IOERR: 10, FULL: 13, CANTOPEN: 14 }));
-
-/** For a process that waits to take over. */
-export function preloadEngine(): void {
-  try {
-    connect().close();
-  } catch {
-    // The first store that is opened reports it.
-  }
-}
 
 /** A damaged header or schema causes all sorts of errors, so every error of SQLite is damage unless it is the machine's fault. */
 function translate(cause: unknown): unknown {
@@ -107,20 +100,20 @@ export function removeFiles(directory: string): void {
   for (const name of [NEXT_FILE, STORE_FILE]) removeFile(resolve(directory, name));
 }
 
-type Statements = Readonly<Record<'read' | 'put' | 'putMany' | 'remove', Statement>>;
+type Statements = Readonly<Record<'read' | 'put' | 'putMany' | 'remove', StatementSync>>;
 
 export class SqliteEngine implements Engine {
   freeBytes = Infinity;
   readonly #path: string;
   readonly #nextPath: string;
-  readonly #database = connect();
-  /** Null while the file is not attached. */
+  readonly #database: DatabaseSync;
+  /** Null while the file is not open. */
   #statements: Statements | null = null;
   /** A `clear` has not deleted the file yet. */
   #isObsolete = false;
   #isClosed = false;
   /** While a purge moves the records: reads those that have left the file. */
-  #readMoved: Statement | null = null;
+  #readMoved: StatementSync | null = null;
   /** Why a read has ended the transaction of the running write. */
   #writeFailure: unknown = null;
   readonly #cache = threadBudget.cacheAccount();
@@ -131,20 +124,19 @@ export class SqliteEngine implements Engine {
   constructor(directory: string, mode: 'read' | 'write') {
     this.#path = resolve(directory, STORE_FILE);
     this.#nextPath = resolve(directory, NEXT_FILE);
-    // The lock lasts as long as the file is attached, and the write-ahead log needs no shared memory.
-    this.#database.exec('PRAGMA locking_mode = EXCLUSIVE');
-    // Otherwise a statement copies the pages that it replaces to /var/tmp, which may be read-only, and is no place for state.
-    this.#database.exec('PRAGMA temp_store = MEMORY');
+    const location = mode === 'write' ? this.#path : `${pathToFileURL(this.#path).href}?mode=ro&vfs=${NO_LOCKS}`;
+    this.#database = new DatabaseSync(location, { open: false });
     if (mode === 'write') this.#open();
-    else this.#attach(`${pathToFileURL(this.#path).href}?mode=ro&vfs=${NO_LOCKS}`, '');
+    else this.#connect('');
   }
 
   read(id: number): string | undefined {
     this.#countRead();
     const isWriting = this.#isWriting;
     try {
-      const row = (this.#open().read.get(id) ?? this.#readMoved?.get(id)) as { bytes: Uint8Array | null } | undefined;
-      return row?.bytes == null ? undefined : UTF8.decode(row.bytes);
+      const text = (this.#open().read.get(id) ?? this.#readMoved?.get(id))?.text;
+      // Damage can give the column any type.
+      return typeof text === 'string' ? text : undefined;
     } catch (cause) {
       if (!isWriting) throw readFailure(id, cause);
       // To make room in its cache, SQLite writes pages of the open transaction. On a full disk that must fail the write, not the read.
@@ -174,7 +166,7 @@ export class SqliteEngine implements Engine {
 
   isEmpty(): boolean {
     try {
-      return this.#database.prepare('SELECT 1 FROM store.records LIMIT 1').get() === undefined;
+      return this.#database.prepare('SELECT 1 FROM records LIMIT 1').get() === undefined;
     } catch (error) {
       throw translate(error);
     }
@@ -187,12 +179,12 @@ export class SqliteEngine implements Engine {
       this.#writeFailure = null;
       this.#database.exec('BEGIN');
       await nextTurn();
-      const rows: unknown[] = [];
+      const rows: SQLInputValue[] = [];
       // In order, so that each page of the file is written once.
       for (const id of Float64Array.from(records.keys()).sort()) {
         if (isTurnOver()) await takeTurn();
         if (this.#writeFailure !== null) throw this.#writeFailure;
-        const text = records.get(id);
+        const text = records.get(id) ?? null;
         if (text === null) remove.run(id);
         else if (rows.push(id, text) === 2 * ROWS_PER_PUT) putMany.run(...rows.splice(0));
       }
@@ -231,19 +223,19 @@ export class SqliteEngine implements Engine {
 
   async #dropFreePages(): Promise<void> {
     for (let spare = this.#pragma('freelist_count'); spare > 0; spare -= PAGES_PER_TURN) {
-      this.#database.exec(`PRAGMA store.incremental_vacuum(${PAGES_PER_TURN})`);
+      this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_TURN})`);
       this.#emptyLog();
       await nextTurn();
     }
   }
 
   #emptyLog(): void {
-    this.#database.exec('PRAGMA store.wal_checkpoint(TRUNCATE)');
+    this.#database.exec('PRAGMA main.wal_checkpoint(TRUNCATE)');
     this.freeBytes = spaceAt(this.#path)?.freeBytes ?? Infinity;
   }
 
   #pragma(name: string): number {
-    return Number(propertiesOf(this.#database.prepare(`PRAGMA store.${name}`).get())[name]);
+    return Number(this.#database.prepare(`PRAGMA ${name}`).get()?.[name]);
   }
 
   /** Copies the records to a new file. `secure_delete` misses copies that SQLite leaves when it moves rows, and `VACUUM` blocks. */
@@ -257,7 +249,7 @@ export class SqliteEngine implements Engine {
       await this.#copyRecords(isMoving ? 'move' : 'copy');
       // Otherwise a crash could leave the old log beside the new file.
       this.#emptyLog();
-      this.#detach();
+      this.#disconnect();
       renameSync(this.#nextPath, this.#path);
       this.#open();
     } catch (error) {
@@ -270,62 +262,62 @@ export class SqliteEngine implements Engine {
 
   async clear(): Promise<void> {
     this.#isObsolete = true;
-    this.#detach();
+    this.#disconnect();
     this.#open();
   }
 
   close(): void {
     if (this.#isClosed) return;
-    this.#detach();
+    this.#disconnect();
     this.#isClosed = true;
     this.#cache.close();
-    this.#database.close();
   }
 
   get #isWriting(): boolean {
-    return !this.#isClosed && (this.#database.isTransaction ?? this.#database.inTransaction) === true;
+    return this.#database.isOpen && this.#database.isTransaction;
   }
 
   #open(): Statements {
     if (this.#statements !== null) return this.#statements;
+    if (this.#isClosed) throw new Error('the store of keys is closed');
     if (this.#isObsolete) removeFile(this.#path);
     this.#isObsolete = false;
     const isNew = !existsSync(this.#path);
     if (isNew) makeFolder(dirname(this.#path));
-    const statements = this.#attach(
-      this.#path,
-      `PRAGMA store.synchronous = OFF; ${isNew ? 'PRAGMA store.auto_vacuum = INCREMENTAL;' : ''} PRAGMA store.journal_mode = WAL;
+    const statements = this.#connect(
+      `PRAGMA synchronous = OFF; ${isNew ? 'PRAGMA auto_vacuum = INCREMENTAL;' : ''} PRAGMA journal_mode = WAL;
        PRAGMA wal_autocheckpoint = 0;
-       CREATE TABLE IF NOT EXISTS store.${TABLE};`,
+       CREATE TABLE IF NOT EXISTS ${TABLE};`,
     );
     removeFile(this.#nextPath);
     this.freeBytes = spaceAt(this.#path)?.freeBytes ?? Infinity;
     return statements;
   }
 
-  #attach(file: string, setUp: string): Statements {
+  #connect(setUp: string): Statements {
     const database = this.#database;
-    let isAttached = false;
     try {
-      database.prepare('ATTACH ? AS store').run(file);
-      isAttached = true;
-      database.exec(`${setUp} PRAGMA store.cache_size = -${CACHE_KIB}`);
+      database.open();
+      // The lock lasts as long as the file is open, and the write-ahead log needs no shared memory.
+      database.exec('PRAGMA locking_mode = EXCLUSIVE');
+      // Otherwise a statement copies the pages that it replaces to /var/tmp, which may be read-only, and is no place for state.
+      database.exec('PRAGMA temp_store = MEMORY');
+      database.exec(`${setUp} PRAGMA cache_size = -${CACHE_KIB}`);
       this.#statements = {
-        // As bytes: libsql cuts a string at NUL, and aborts the process if damage has made it invalid UTF-8.
-        read: database.prepare('SELECT CAST(text AS BLOB) AS bytes FROM store.records WHERE id = ?'),
+        read: database.prepare('SELECT text FROM records WHERE id = ?'),
         put: database.prepare(PUT),
         putMany: database.prepare(PUT + ', (?, ?)'.repeat(ROWS_PER_PUT - 1)),
-        remove: database.prepare('DELETE FROM store.records WHERE id = ?'),
+        remove: database.prepare('DELETE FROM records WHERE id = ?'),
       };
       return this.#statements;
     } catch (error) {
-      if (isAttached) database.exec('DETACH store');
+      this.#disconnect();
       throw (setUp === '' ? null : permissionProblem(this.#path)) ?? translate(error);
     }
   }
 
-  #detach(): void {
-    if (this.#statements !== null) this.#database.exec('DETACH store');
+  #disconnect(): void {
+    if (this.#database.isOpen) this.#database.close();
     this.#statements = null;
   }
 
@@ -341,7 +333,7 @@ export class SqliteEngine implements Engine {
       database.exec(`PRAGMA next.synchronous = OFF; PRAGMA next.journal_mode = MEMORY; PRAGMA next.auto_vacuum = INCREMENTAL;
         CREATE TABLE next.${TABLE}`);
       const copy = database.prepare(
-        `INSERT INTO next.records SELECT * FROM store.records
+        `INSERT INTO next.records SELECT * FROM main.records
          WHERE id > (SELECT coalesce(max(id), -1) FROM next.records) ORDER BY id LIMIT ${mode === 'copy' ? COPIES_AT_ONCE : MOVES_AT_ONCE}`,
       );
       if (mode === 'move') await this.#move(copy);
@@ -352,15 +344,15 @@ export class SqliteEngine implements Engine {
     }
   }
 
-  async #move(copy: Statement): Promise<void> {
+  async #move(copy: StatementSync): Promise<void> {
     const database = this.#database;
     const size = database.prepare('PRAGMA next.page_count');
-    const pages = (): number => Number(propertiesOf(size.get()).page_count);
-    this.#readMoved = database.prepare('SELECT CAST(text AS BLOB) AS bytes FROM next.records WHERE id = ?');
+    const pages = (): number => Number(size.get()?.page_count);
+    this.#readMoved = database.prepare('SELECT text FROM next.records WHERE id = ?');
     for (let freedAt = 0; copy.run().changes > 0;) {
       if (pages() - freedAt < PAGES_PER_TURN) continue;
       freedAt = pages();
-      database.exec('DELETE FROM store.records WHERE id <= (SELECT max(id) FROM next.records)');
+      database.exec('DELETE FROM main.records WHERE id <= (SELECT max(id) FROM next.records)');
       await this.#dropFreePages();
     }
   }

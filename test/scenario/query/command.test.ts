@@ -2,9 +2,9 @@
 
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { defineHandler } from '../../../core/hooks/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
-import { connect, rowsOf } from '../../../runtime/events/store/sqlite-connection.ts';
 import { eventually } from '../../support/eventually.ts';
 import { findFreePorts } from '../../support/free-ports.ts';
 import { start } from '../../support/start-runtime.ts';
@@ -186,10 +186,8 @@ t('--into writes a new file, which appears only once it is complete', async () =
     ['readings', 240],
     ['meter/days/history', 12],
   ]);
-  const database = connect();
-  database.prepare('attach ? as copy').run(file);
-  const [sums] = rowsOf(database.prepare(`select sum(wh), (select count(*) from readings) from "meter/days/history"`));
-  database.exec('detach copy');
+  using database = new DatabaseSync(file, { returnArrays: true, readBigInts: true });
+  const sums = database.prepare(`select sum(wh), (select count(*) from readings) from "meter/days/history"`).get();
   assert.equal(sums, [BigInt(sumOf(READINGS)), 240n]);
   assert.match(await refusal('--into', file, 'readings'), 'exists already');
 });

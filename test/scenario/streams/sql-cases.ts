@@ -1,10 +1,10 @@
 /** Definitions, each with the query that gives its results, and seeded events for both. To add a step, add a case. */
 
+import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type EventInit, UnavailableError } from '../../../core/hooks/index.ts';
 import { definePipeline, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
 import type { StartOptions } from '../../../runtime/app/index.ts';
-import { connect } from '../../../runtime/events/store/sqlite-connection.ts';
 import { Prng } from '../../simulation/prng.ts';
 import { unchecked } from '../../support/unchecked.ts';
 import { topicOf } from './support.ts';
@@ -282,7 +282,7 @@ export function sqlWorld(seed: number, isOrdered: boolean) {
 
 /** By case, its results as `comparable` gives them. */
 function queried(hits: readonly Hit[], changes: ReturnType<typeof rowsOf>['changes']) {
-  const database = connect();
+  const database = new DatabaseSync(':memory:');
   try {
     database.exec(`CREATE TABLE hits (n, at INTEGER, site, user, path, ms, status); CREATE INDEX by_site ON hits (site, at);
       CREATE TABLE changes (at INTEGER, user, plan, seats)`);

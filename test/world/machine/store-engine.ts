@@ -89,7 +89,6 @@ export function storeEngineOf(thread: Thread): object {
     STORE_FILE,
     SqliteEngine: FileEngine,
     StoreLockedError,
-    preloadEngine: () => undefined,
     removeFiles: (directory: string) => fs.rmSync(`${directory}/${STORE_FILE}`, { force: true }),
   };
 }

@@ -149,7 +149,6 @@ export async function loadOwnerCode(): Promise<void> {
     import('../../../kit/bus/control.ts'),
     import('../../../pipelines/pipelines.ts'),
     import('../../../pipelines/base/state/store-folders.ts'),
-    import('../../../events/store/sqlite-engine.ts').then(({ preloadEngine }) => preloadEngine()),
     import('../../../events/shared/client-znodes.ts'),
     import('../../../events/shared/tree-access/client-tree.ts'),
     import('../../../events/topics.ts'),

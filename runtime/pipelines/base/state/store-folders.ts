@@ -11,13 +11,7 @@ import { basename, dirname, join } from 'node:path';
 import { type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import {
-  openStore,
-  removeStore,
-  StoreEngineError,
-  StoreLockedError,
-  storeCacheBytes,
-} from '../../../events/store/open-store.ts';
+import { openStore, removeStore, StoreLockedError, storeCacheBytes } from '../../../events/store/open-store.ts';
 
 interface StoreFolder {
   readonly directory: string;
@@ -25,7 +19,7 @@ interface StoreFolder {
   readonly log: PluginLog;
 }
 
-/** @returns null if no engine loads, or the folder cannot be written */
+/** @returns null if the folder cannot be written */
 export async function openPipelineStore({ directory, pipeline, log }: StoreFolder): Promise<OrderedStore | null> {
   let folder = '';
   const folderOf = (number: number) => (folder = join(directory, number === 1 ? pipeline : `${pipeline}@${number}`));
@@ -34,7 +28,7 @@ export async function openPipelineStore({ directory, pipeline, log }: StoreFolde
       log.warn(`rebuilding its store of keys from its topic: ${message}`),
     );
   } catch (error) {
-    if (!(error instanceof StoreEngineError || isForbidden(error))) throw error;
+    if (!isForbidden(error)) throw error;
     log.warn(
       `its keys stay in memory, within stateMiB, because the store in ${folder} cannot be used: ${String(error)}`,
     );
@@ -110,7 +104,7 @@ export async function clearUnusedStores(directory: string, pipeline: string): Pr
       const store = await openStore({ directory: folder, cacheBytes: 0 });
       await store.clear().finally(() => store.close());
     } catch (error) {
-      if (error instanceof StoreDamageError || error instanceof StoreEngineError) await removeStore(folder);
+      if (error instanceof StoreDamageError) await removeStore(folder);
       else if (!(error instanceof StoreLockedError)) throw error;
     }
   }

@@ -87,4 +87,9 @@ saved('another encoding is read when it is named, unless a mark says more', asyn
   assert.equal(['cp1252', 'latin1', 'klingon'].map(isEncoding), [true, true, false]);
 });
 
+saved("pairs of bytes that Node.js's own decoder misreads are read by the standard", () => {
+  assert.is(decodeText(Buffer.from('8141', 'hex'), 'euc-kr'), '갂');
+  assert.is(decodeText(Buffer.from('8862', 'hex'), 'big5'), '\u00ca\u0304');
+});
+
 saved.run();

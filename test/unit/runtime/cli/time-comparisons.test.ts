@@ -1,16 +1,16 @@
+import { DatabaseSync } from 'node:sqlite';
 import { termsOfSelect } from '../../../../runtime/cli/query/statement.ts';
 import { withRightTimes } from '../../../../runtime/cli/query/time-comparisons.ts';
-import { connect, rowsOf } from '../../../../runtime/events/store/sqlite-connection.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('cli/query/time comparisons');
-const database = connect();
+const database = new DatabaseSync(':memory:', { returnArrays: true });
 database.exec(`create table e (n, time, "end", data);
   insert into e (n, time) values (9, '2024-01-01T09:00:00.000Z'), (10, '2024-01-01T10:00:00.000Z'), (11, '2024-01-01T11:00:00.000Z');
   update e set "end" = time, data = json_object('at', time, 'spaced', datetime(time))`);
 
 const rewritten = (sql: string) => withRightTimes(sql, termsOfSelect(sql));
-const hoursOf = (sql: string) => [...rowsOf(database.prepare(rewritten(sql)))].join(' ');
+const hoursOf = (sql: string) => database.prepare(rewritten(sql)).all().join(' ');
 const TEN = "datetime('2024-01-01T11:00', '-1 hour')";
 
 const CONDITIONS = {

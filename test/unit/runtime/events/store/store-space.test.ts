@@ -2,9 +2,9 @@
 
 import fs from 'node:fs';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { StoreDamageError } from '../../../../../core/events/store/ordered-store.ts';
-import { connect } from '../../../../../runtime/events/store/sqlite-connection.ts';
 import { SqliteEngine, STORE_FILE } from '../../../../../runtime/events/store/sqlite-engine.ts';
 import { bytesIn } from '../../../../support/folder-bytes.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -19,10 +19,8 @@ const fillDisk = () => Object.assign(fs, { statfsSync: () => ({ bsize: 1 << 20, 
 async function withStore(age: 'new' | 'old', use: (engine: SqliteEngine, path: string) => Promise<void>) {
   const { path, remove } = makeTemporaryDirectory('store-space');
   if (age === 'old') {
-    const database = connect();
-    database.prepare('ATTACH ? AS old').run(join(path, STORE_FILE));
-    database.exec('CREATE TABLE old.records (id INTEGER PRIMARY KEY, text); DETACH old');
-    database.close();
+    using database = new DatabaseSync(join(path, STORE_FILE));
+    database.exec('CREATE TABLE records (id INTEGER PRIMARY KEY, text)');
   }
   const engine = new SqliteEngine(path, 'write');
   try {
