@@ -52,11 +52,7 @@ async function pack() {
   const { bundleReplica } = await import('../../dist/runtime/build/bundles.js');
   const { writeTracedFiles } = await import('../../dist/runtime/build/traced-files.js');
   const { writeCommonJsTypes } = await import('../../dist/runtime/build/commonjs-types.js');
-<<<<<<< HEAD
   const { ignoreUnusedTypes } = await import('../../dist/runtime/build/unused-types.js');
-  await inlineLibrary();
-=======
->>>>>>> 84984686f (Use node:sqlite alone, and depend on @exodus/bytes)
   const { lookAtCache, runWarmCache } = await import('../../dist/runtime/cli/warm-cache.js');
   const library = packLibrary();
   await bundleReplica();
