@@ -17,6 +17,8 @@ export interface IntendedChange {
   readonly oracle?: readonly Tolerance[];
   /** Tests of the last manual, each as `suite: title`. They don't run. */
   readonly manual?: readonly string[];
+  /** Programs in `examples`, such as `01-handler`. They share a process, so today's take the place of the release's. */
+  readonly examples?: readonly string[];
 }
 
 export interface Correction {

@@ -31,6 +31,7 @@ export const BORROWED = [
   'VIOLATIONS_FILE_VARIABLE',
   'propertiesOf',
   'readVersion',
+  'recentLines',
   'seededChance',
   'stripsTypes',
   'untilAborted',

@@ -2,6 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Command, InvalidArgumentError } from 'commander';
@@ -147,6 +148,8 @@ async function runLastManual(builds: Builds): Promise<void> {
   const { path: copy, remove } = makeTemporaryDirectory('release');
   process.once('exit', remove);
   await redirectRelease({ ...builds, copy }, [...INTENDED_CHANGES.flatMap(({ manual = [] }) => manual), ...TOO_SLOW]);
+  for (const name of INTENDED_CHANGES.flatMap(({ examples = [] }) => examples))
+    cpSync(join(builds.change, `dist/examples/${name}.js`), join(copy, `dist/examples/${name}.js`));
 
   const jobs = options.jobs === undefined ? [] : ['--jobs', options.jobs];
   const runner = spawn(process.execPath, [join(copy, 'dist/test/run.js'), ...jobs, ...files], {
