@@ -134,6 +134,7 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'runtime/events/registry/parse-schema.ts': 'errors of V8',
   'runtime/events/shared/owner-errors.ts': "Kafka's protocol has no other field for our code",
   'runtime/kit/default-export.ts': 'errors of Node.js',
+  'runtime/kit/sql/sql-reader.ts': 'SQLite has one code for all mistakes in a statement',
   'runtime/kit/typescript-modules.ts': 'errors of Node.js',
 };
 

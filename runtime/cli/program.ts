@@ -3,6 +3,7 @@
 import { Command, CommanderError, Help, InvalidArgumentError, Option } from 'commander';
 import { messageOf } from '../../core/kit/errors.ts';
 import { parseJson } from '../../core/kit/json-text.ts';
+import { timeAgo } from '../../core/kit/written-time.ts';
 import { SERVER_ID_MAX } from '../ensemble/replicas.ts';
 import type { StandbyThreads } from '../ensemble/standby.ts';
 import { wallMs } from '../kit/clock.ts';
@@ -186,7 +187,10 @@ function declareChecks(program: Command, run: RunCommand): void {
 }
 
 function declareQuery(program: Command, run: RunCommand): void {
-  const time = (text: string) => parseTimeOrAge(text, wallMs());
+  const time = (text: string) => {
+    const ms = parseTimeOrAge(text, wallMs());
+    return { ms, text: timeAgo(text, 0) === null ? text : new Date(ms).toISOString() };
+  };
   askingCommand(program, 'query', 'run SQL over the topics and tables of a running threadkeeper')
     .usage('[options] [STATEMENT]\n       threadkeeper query [options] --into FILE NAME...')
     .argument('[STATEMENT...]', "one select, in SQLite's dialect; default: list the names and their columns")
@@ -197,7 +201,8 @@ function declareQuery(program: Command, run: RunCommand): void {
     .addHelpText(
       'after',
       `
-In a history, --since and --until select windows by their start. Times are in UTC.
+In a history, --since and --until select windows by their start, and a time without an offset is in the
+zone of its days. For events, it is in UTC. Other tables have only their present rows.
 
 Examples:
   threadkeeper query --since 1h "select key, max(data->>'value') from metrics group by key"

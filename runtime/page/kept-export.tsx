@@ -11,6 +11,7 @@ const PAGE_KEYS = 1000;
 const PAGE_TIMEOUT_MS = 60_000;
 /** Values with more fields are maps, and go into one column as JSON. */
 const COLUMNS_MAX = 500;
+const NUMBER = /^ *[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 
 interface Selection {
   readonly table: string;
@@ -83,7 +84,7 @@ function csvLine(cells: readonly unknown[]): string {
   const texts = cells.map((cell) => {
     if (cell === undefined || cell === null) return '';
     // A spreadsheet would run such a text as a formula.
-    const isFormula = typeof cell === 'string' && /^(?:\s*[=+@-]|[\t\r])/.test(cell);
+    const isFormula = typeof cell === 'string' && /^(?:\s*[=+@-]|[\t\r])/.test(cell) && !NUMBER.test(cell);
     const text = typeof cell === 'string' ? (isFormula ? "'" : '') + cell : JSON.stringify(cell);
     return /^$|[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   });

@@ -7,6 +7,7 @@ import { UsageError } from '../base/asking.ts';
 import { Copies } from './copies.ts';
 import { openRows } from './rows.ts';
 import type { App } from './select.ts';
+import { checkTimesApply } from './times.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
@@ -14,6 +15,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 export async function copyInto(file: string, wanted: readonly string[], { client, names, times }: App) {
   const sources = [...new Set(wanted.map((name) => names.find(name)))];
   if (existsSync(file)) throw new UsageError(`${file} exists already: delete it, or choose another name`);
+  checkTimesApply(times, sources);
   const opened = [];
   for (const source of sources) opened.push({ source, pages: await openRows(client, source, times) });
 
@@ -32,7 +34,7 @@ export async function copyInto(file: string, wanted: readonly string[], { client
       copies.create(source);
       counts.push([source.sqlName, (await copies.fill(source, pages)).rows]);
     }
-    copies.database.exec('detach copy');
+    copies.database.close();
     renameSync(unfinished, file);
     return counts;
   } finally {

@@ -1,6 +1,7 @@
 /** Gives each topic, table and history its name in SQL, and explains a name that means none. */
 
 import { nearestNames } from '../../../core/kit/nearest-name.ts';
+import { foldedName, writtenName } from '../../../core/kit/sql/columns.ts';
 import type { QuerySource } from '../../app/api/requests/query-requests.ts';
 import { UsageError } from '../base/asking.ts';
 
@@ -69,24 +70,10 @@ function aliasesOf(source: QuerySource): readonly string[] {
   return [...former, ...[usualName(source), ...former].map((name) => `${name}:${source.kind}`)];
 }
 
-/** SQLite ignores the case of ASCII letters in names. */
-export function foldedName(name: string): string {
-  return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
-}
-
 function isSame(a: string, b: string): boolean {
   return foldedName(a) === foldedName(b);
 }
 
 export function choiceOf(names: readonly string[]): string {
   return names.map(writtenName).join(' or ');
-}
-
-/** As a person would write it. */
-export function writtenName(name: string): string {
-  return /^[a-z_]\w*$/i.test(name) ? name : quoted(name);
-}
-
-export function quoted(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`;
 }

@@ -3,21 +3,22 @@
  * this process. So a bad statement cannot hurt the app.
  */
 
+import { writtenName } from '../../../core/kit/sql/columns.ts';
 import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
-import { Fields, withDiskAdvice } from './copies.ts';
+import { withDiskAdvice } from './copies.ts';
+import { Fields } from './fields.ts';
 import { copyInto } from './into.ts';
-import { type NamedSource, Names, writtenName } from './names.ts';
+import { type NamedSource, Names } from './names.ts';
 import { type Format, printRows } from './results.ts';
 import { COLUMNS, openRows } from './rows.ts';
 import { type App, select } from './select.ts';
+import type { Times } from './times.ts';
 
-interface QueryFlags extends AskFlags {
+interface QueryFlags extends AskFlags, Times {
   readonly csv?: boolean;
   readonly into?: string;
-  readonly since?: number;
-  readonly until?: number;
 }
 
 /** @param words  a statement, or with `into` the names */
@@ -28,7 +29,7 @@ export async function runQuery(words: readonly string[], flags: QueryFlags): Pro
     if (into !== undefined && words.length === 0) throw new UsageError('--into needs the names of topics or tables');
     if (into === undefined && words.length > 1) throw new UsageError('put the statement in quotes, as one argument');
     const names = new Names(await ask(client, 'query.sources'));
-    const app: App = { client, names, times: { fromMs: since, toMs: until } };
+    const app: App = { client, names, times: { since, until } };
     const [sql] = words;
     try {
       if (into !== undefined) await printRows(['name', 'rows'], await copyInto(into, words, app), format);
@@ -48,7 +49,7 @@ async function printNames({ client, names }: App, format: Format): Promise<void>
   const rows: string[][] = [];
   for (const source of names.all) {
     const { sqlName, kind } = source;
-    const columns = [...COLUMNS[kind], ...(kind === 'topic' ? [] : await firstFields(client, source))];
+    const columns = [...Object.keys(COLUMNS[kind]), ...(kind === 'topic' ? [] : await firstFields(client, source))];
     rows.push([format === 'table' ? writtenName(sqlName) : sqlName, kind, columns.map(writtenName).join(', ')]);
   }
   await printRows(['name', 'kind', 'columns'], rows, format);
@@ -61,5 +62,5 @@ async function firstFields(client: AdminClient, source: NamedSource): Promise<re
     for (const value of values) fields.add(value);
     if (values.length > 0) break;
   }
-  return fields.names;
+  return [...fields.columns.keys()];
 }

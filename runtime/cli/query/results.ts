@@ -1,5 +1,6 @@
 /** Prints the rows of a statement as a table, as CSV or as JSON. It holds only a few at a time. */
 
+import { plusLength } from '../../kit/sql/answers.ts';
 import { printable, printLine } from '../base/printing.ts';
 
 export type Format = 'table' | 'csv' | 'json';
@@ -8,8 +9,11 @@ export type Row = readonly unknown[];
 /** A table's columns are as wide as these first rows need. */
 const ROWS_AT_ONCE = 1000;
 const CHARS_AT_ONCE = 1 << 20;
+/** With its escapes, a row has to fit into one string. */
+export const ROW_BYTES_MAX = 64 << 20;
 /** One long cell must not widen all rows. */
 const PADDED_CHARS_MAX = 300;
+const NUMBER = /^ *[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 
 export async function printRows(columns: readonly string[], rows: Iterable<Row>, format: Format): Promise<void> {
   if (format === 'json') return await printJson(columns, rows);
@@ -30,7 +34,9 @@ function* inChunks(rows: Iterable<Row>): Generator<readonly Row[]> {
       [chunk, chars] = [[], 0];
     }
     chunk.push(row);
-    for (const cell of row) chars += typeof cell === 'string' ? cell.length : 0;
+    const size = row.reduce(plusLength, 0);
+    if (size > ROW_BYTES_MAX) throw new RangeError(`a row has more than ${ROW_BYTES_MAX >> 20} MiB: select less`);
+    chars += size;
   }
   yield chunk;
 }
@@ -50,7 +56,7 @@ function csvLine(row: Row): string {
   const cells = row.map((cell) => {
     if (typeof cell !== 'string') return cell === null ? '' : textOf(cell);
     // A spreadsheet would run such a text as a formula. Source: OWASP, "CSV Injection".
-    const text = /^(?:\s*[=+@-]|[\t\r])/.test(cell) ? `'${cell}` : cell;
+    const text = /^(?:\s*[=+@-]|[\t\r])/.test(cell) && !NUMBER.test(cell) ? `'${cell}` : cell;
     const shown = process.stdout.isTTY ? printable(text) : text;
     return /^$|[",;\t\r\n]/.test(shown) ? `"${shown.replaceAll('"', '""')}"` : shown;
   });
@@ -61,7 +67,7 @@ async function printJson(columns: readonly string[], rows: Iterable<Row>): Promi
   // A parser would keep only one of two members with the same name.
   const names = columns.map((name, at) => {
     const earlier = columns.slice(0, at).filter((one) => one === name).length;
-    return JSON.stringify(earlier === 0 ? name : `${name}:${earlier}`);
+    return jsonOf(earlier === 0 ? name : `${name}:${earlier}`);
   });
   const objectOf = (row: Row) => `{${row.map((cell, at) => `${names[at]}:${jsonOf(cell)}`).join(',')}}`;
   let held: string | null = null;
@@ -74,7 +80,10 @@ async function printJson(columns: readonly string[], rows: Iterable<Row>): Promi
 
 function jsonOf(cell: unknown): string {
   if (cell === Infinity || cell === -Infinity) return cell > 0 ? '9e999' : '-9e999';
-  return typeof cell === 'string' || cell instanceof Uint8Array ? JSON.stringify(textOf(cell)) : String(cell);
+  // The escapes of `printable` are JSON's too.
+  return typeof cell === 'string' || cell instanceof Uint8Array
+    ? printable(JSON.stringify(textOf(cell)))
+    : String(cell);
 }
 
 function textOf(cell: unknown): string {

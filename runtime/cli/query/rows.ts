@@ -10,6 +10,7 @@ import {
 import { PAGE_KEYS_MAX, type StatePage } from '../../../core/events/state/state-pages.ts';
 import type { TopicExtent } from '../../../core/hooks/merge-access.ts';
 import { isoTime } from '../../../core/kit/iso-time.ts';
+import { type Cell, type ColumnType, isLargeInteger, jsonCell } from '../../../core/kit/sql/columns.ts';
 import type { QuerySource, StoredBatches } from '../../app/api/requests/query-requests.ts';
 import { perform } from '../../app/calls/link/admin-calls.ts';
 import { checkSameTopic, PAGE_EVENTS_MAX } from '../../app/calls/operations/read-topic.ts';
@@ -17,16 +18,15 @@ import type { EventPageRequest } from '../../app/calls/operations/topic-pages.ts
 import { readEvents } from '../../events/topics.ts';
 import type { AdminClient } from '../../kit/admin/admin-client.ts';
 import { ask } from '../base/asking.ts';
+import type { Times } from './times.ts';
 
 /** Beside these, the fields of a value become columns. */
-export const COLUMNS: Readonly<Record<QuerySource['kind'], readonly string[]>> = {
-  topic: ['key', 'time', 'type', 'id', 'data', 'partition', 'offset'],
-  state: ['key', 'value'],
-  table: ['key', 'value', 'partial'],
-  history: ['key', 'value', 'partial', 'start', 'end'],
+export const COLUMNS: Readonly<Record<QuerySource['kind'], Readonly<Record<string, ColumnType>>>> = {
+  topic: { key: 'text', time: 'time', type: 'text', id: 'text', data: 'json', partition: 'integer', offset: 'integer' },
+  state: { key: 'text', value: 'json' },
+  table: { key: 'text', value: 'json', partial: 'boolean' },
+  history: { key: 'text', value: 'json', partial: 'boolean', start: 'time', end: 'time' },
 };
-
-export type Cell = string | number | bigint | null;
 
 export interface RowPage {
   /** The cells of all rows, in the order of `COLUMNS`. */
@@ -42,11 +42,12 @@ const EVENTS_AT_ONCE = 128;
 export async function openRows(
   client: AdminClient,
   { name, kind }: QuerySource,
-  times: EventSelection,
+  times: Times,
 ): Promise<AsyncIterable<RowPage>> {
   if (kind === 'history') return windowRows(client, name, times);
   if (kind !== 'topic') return keyRows(client, name, kind);
-  return eventRows(client, { topic: name, extent: await perform(client, 'extentOf', { topic: name }) }, times);
+  const extent = await perform(client, 'extentOf', { topic: name });
+  return eventRows(client, { topic: name, extent }, { fromMs: times.since?.ms, toMs: times.until?.ms });
 }
 
 async function* eventRows(
@@ -66,7 +67,7 @@ async function* eventRows(
       const cells: Cell[] = [];
       for (const stored of events) {
         const { type, id, data, data_base64: base64 } = stored.event;
-        const json = jsonCell(base64 === undefined ? data : { base64 });
+        const json = cellOf(base64 === undefined ? data : { base64 });
         cells.push(keyOf(stored.event), isoTime(eventTimeOf(stored)), type, id, json, partition, stored.offset);
       }
       yield { cells, values: [] };
@@ -117,29 +118,31 @@ async function* keyRows(client: AdminClient, pipeline: string, kind: 'state' | '
     const page: StatePage = await perform(client, 'states', { pipeline, prefix: '', after, limit: PAGE_KEYS_MAX });
     const entries = page.entries.filter(({ state }) => state !== undefined);
     const cells = entries.flatMap(({ key, state, partial }) =>
-      kind === 'state' ? [key, jsonCell(state)] : [key, jsonCell(state), Number(partial === true)],
+      kind === 'state' ? [key, cellOf(state)] : [key, cellOf(state), Number(partial === true)],
     );
     yield { cells, values: entries.map(({ state }) => state) };
     after = page.next;
   } while (after !== null);
 }
 
-async function* windowRows(client: AdminClient, pipeline: string, times: EventSelection): AsyncGenerator<RowPage> {
-  const [from, before] = [times.fromMs, times.toMs].map((ms) => (ms === undefined ? undefined : isoTime(ms)));
+async function* windowRows(client: AdminClient, pipeline: string, times: Times): AsyncGenerator<RowPage> {
+  const [from, to] = [times.since?.text, times.until?.text];
   let after: unknown = null;
   do {
-    const { windows, next } = await ask(client, 'keys.windows', { pipeline, after, from, before });
+    const { windows, next } = await ask(client, 'keys.windows', { pipeline, after, from, to });
     const cells = windows.flatMap(({ key, name, value, partial }) => {
       const [start = '', end = ''] = name.split('/');
-      return [key, jsonCell(value), Number(partial === true), start, end];
+      return [key, cellOf(value), Number(partial === true), start, end];
     });
     yield { cells, values: windows.map(({ value }) => value) };
     after = next;
   } while (after !== null);
 }
 
-/** A bare number stays one, because as text 9 would sort after 10. SQLite takes only a bigint for an integer. */
-function jsonCell(value: unknown): Cell {
-  if (typeof value === 'number') return Number.isSafeInteger(value) ? BigInt(value) : value;
-  return value === undefined || value === null ? null : JSON.stringify(value);
+/** Of a field's 64-bit integers, JSON has some as numbers and some as strings. SQLite has room for all as integers. */
+function cellOf(value: unknown): Cell {
+  if (typeof value !== 'object' && isLargeInteger(String(value))) return BigInt(String(value));
+  const cell = jsonCell(value);
+  if (typeof cell !== 'string' || !/"-?\d{16,19}"/.test(cell)) return cell;
+  return JSON.stringify(value, (_, one) => (typeof one === 'string' && isLargeInteger(one) ? JSON.rawJSON(one) : one));
 }

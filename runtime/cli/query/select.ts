@@ -5,26 +5,23 @@
  * It handles no signal: a handler would run only after the statement, and Ctrl-C has to end that at once.
  */
 
-import type { EventSelection } from '../../../core/events/envelope/event-selection.ts';
-import { messageOf } from '../../../core/kit/errors.ts';
 import { nearestNames } from '../../../core/kit/nearest-name.ts';
-import { resultCodeOf } from '../../events/store/sqlite-errors.ts';
+import { foldedName, quoted } from '../../../core/kit/sql/columns.ts';
+import { QueryError } from '../../../core/kit/sql/query-error.ts';
 import type { AdminClient } from '../../kit/admin/admin-client.ts';
+import { requestOf } from '../../kit/sql/requests.ts';
+import { type Select, SqlReader } from '../../kit/sql/sql-reader.ts';
 import { UsageError } from '../base/asking.ts';
 import { Copies } from './copies.ts';
-import { choiceOf, type NamedSource, type Names, quoted } from './names.ts';
-import type { Row } from './results.ts';
+import { choiceOf, type NamedSource, type Names } from './names.ts';
+import { ROW_BYTES_MAX, type Row } from './results.ts';
 import { COLUMNS, openRows, type RowPage } from './rows.ts';
-import { termsOfSelect } from './statement.ts';
-import { withRightTimes } from './time-comparisons.ts';
-
-/** SQLite's primary result code for a mistake in a statement. */
-const SQL_ERROR = 1;
+import { checkTimesApply, type Times } from './times.ts';
 
 export interface App {
   readonly client: AdminClient;
   readonly names: Names;
-  readonly times: EventSelection;
+  readonly times: Times;
 }
 
 interface Named {
@@ -32,52 +29,107 @@ interface Named {
   /** Null once they are copied. */
   pages: AsyncIterable<RowPage> | null;
   columns: readonly string[];
+  /** Without values, a table's fields are unknown. */
+  mayHaveAnyField: boolean;
 }
 
 /** @throws UsageError for a mistake in the statement */
 export async function select(sql: string, app: App): Promise<{ columns: readonly string[]; rows: Iterable<Row> }> {
-  const terms = termsOfSelect(sql);
-  const copies = new Copies();
-  const named: Named[] = [];
-  const copy = async (some: readonly Named[]): Promise<void> => {
-    for (const one of some) {
-      if (one.pages !== null) one.columns = (await copies.fill(one.source, one.pages)).columns;
-      one.pages = null;
-    }
-  };
-  for (let mistake = mistakeIn(sql, copies); mistake !== null; mistake = mistakeIn(sql, copies)) {
-    const [, missing] = /^no such table: (.+)$/s.exec(mistake) ?? [];
-    // A table's columns are known only from its values.
-    const unknown = named.filter(({ source, pages }) => source.kind !== 'topic' && pages !== null);
-    const source = missing === undefined ? null : sourceOf(missing, sql, app.names);
-    if (source !== null && !named.some((one) => one.source === source)) {
-      copies.create(source);
-      named.push({ source, pages: await openRows(app.client, source, app.times), columns: COLUMNS[source.kind] });
-    } else if (unknown.length > 0) await copy(unknown);
-    else throw new UsageError(mistake + adviceOn(mistake, { sql, named, names: app.names }));
-  }
-  await copy(named);
-  // The new columns may have made a name ambiguous.
-  const mistake = mistakeIn(sql, copies);
-  if (mistake !== null) throw new UsageError(mistake);
-  const { database } = copies;
-  database.exec('pragma query_only = on');
-  const columns = database.prepare(sql).columns();
-  // Each row is a list, because two columns may have one name. Integers are bigints, because they may have 64 bits.
-  const rows: Iterable<unknown> = database
-    .prepare(withRightTimes(sql, terms), { returnArrays: true, readBigInts: true })
-    .iterate();
-  return { columns: columns.map(({ name }) => name), rows: rows as Iterable<readonly unknown[]> };
+  const { columns, rows } = await new Preparation(sql, app).finish();
+  return { columns: columns.map(({ name }) => name), rows: rows() };
 }
 
-function mistakeIn(sql: string, { database }: Copies): string | null {
-  try {
-    database.prepare(sql);
-    return null;
-  } catch (error) {
-    if (resultCodeOf(error) !== SQL_ERROR) throw error;
-    return messageOf(error);
+/** Gives SQLite what a statement lacks, until it accepts the statement. */
+class Preparation {
+  readonly #sql: string;
+  readonly #app: App;
+  readonly #copies = new Copies();
+  readonly #reader = new SqlReader(this.#copies.database, { isVisible: () => true, cellBytesMax: ROW_BYTES_MAX });
+  readonly #named: Named[] = [];
+
+  constructor(sql: string, app: App) {
+    this.#sql = sql;
+    this.#app = app;
   }
+
+  async finish(): Promise<Select> {
+    await this.#accepted();
+    checkTimesApply(
+      this.#app.times,
+      this.#named.map(({ source }) => source),
+    );
+    await this.#copy(this.#named);
+    // The new columns may have made a name ambiguous.
+    return await this.#accepted();
+  }
+
+  async #accepted(): Promise<Select> {
+    for (;;) {
+      const attempt = this.#attempt();
+      if (!(attempt instanceof QueryError)) return attempt;
+      if (await this.#supply(attempt)) continue;
+      const { message } = attempt;
+      throw new UsageError(message + adviceOn(message, { sql: this.#sql, named: this.#named, names: this.#app.names }));
+    }
+  }
+
+  #attempt(): Select | QueryError {
+    try {
+      return this.#reader.prepare(requestOf(this.#sql));
+    } catch (error) {
+      if (error instanceof QueryError) return error;
+      throw error;
+    }
+  }
+
+  /** @returns whether it has added something that may help */
+  async #supply({ message, missingTable }: QueryError): Promise<boolean> {
+    const { client, names, times } = this.#app;
+    const source = missingTable === undefined ? null : sourceOf(missingTable, this.#sql, names);
+    if (source !== null && !this.#named.some((one) => one.source === source)) {
+      this.#copies.create(source);
+      const [pages, columns] = [await openRows(client, source, times), Object.keys(COLUMNS[source.kind])];
+      this.#named.push({ source, pages, columns, mayHaveAnyField: false });
+      return true;
+    }
+    // A table's columns are known only from its values.
+    const unknown = this.#named.filter(({ source, pages }) => source.kind !== 'topic' && pages !== null);
+    await this.#copy(unknown);
+    return unknown.length > 0 || this.#addField(message);
+  }
+
+  async #copy(some: readonly Named[]): Promise<void> {
+    for (const one of some) {
+      if (one.pages === null) continue;
+      const { rows, columns } = await this.#copies.fill(one.source, one.pages);
+      Object.assign(one, { pages: null, columns, mayHaveAnyField: rows === 0 && one.source.kind !== 'topic' });
+    }
+  }
+
+  /** A statement that works for a table with rows has to work while it has none. */
+  #addField(mistake: string): boolean {
+    const [, joined] = /^cannot join using column (.+) - column not present/s.exec(mistake) ?? [];
+    const name = joined ?? missingColumnIn(mistake);
+    if (name === undefined) return false;
+    const { database } = this.#copies;
+    for (const one of this.#named) {
+      if (!one.mayHaveAnyField || one.columns.map(foldedName).includes(foldedName(name))) continue;
+      const table = quoted(one.source.sqlName);
+      database.exec(`alter table ${table} add column ${quoted(name)}`);
+      const attempt = this.#attempt();
+      if (joined !== undefined || !(attempt instanceof QueryError) || attempt.message !== mistake) {
+        one.columns = [...one.columns, name];
+        return true;
+      }
+      database.exec(`alter table ${table} drop column ${quoted(name)}`);
+    }
+    return false;
+  }
+}
+
+function missingColumnIn(mistake: string): string | undefined {
+  const [, inQuotes, plain] = /^no such column: (?:"(.+)" - should|(?:.+\.)?(.+))/s.exec(mistake) ?? [];
+  return inQuotes ?? plain;
 }
 
 /** SQLite takes `orders.paid` for a table of the database `orders`. */
@@ -89,7 +141,7 @@ function adviceOn(
   mistake: string,
   { sql, named, names }: { readonly sql: string; readonly named: readonly Named[]; readonly names: Names },
 ): string {
-  const [, column] = /^no such column: "?(?:\w+\.)?([^"]+)/.exec(mistake) ?? [];
+  const column = missingColumnIn(mistake);
   if (column === undefined) {
     const unquoted = names.unquotedIn(sql);
     if (unquoted !== null) return `. Put the name in double quotes: ${quoted(unquoted)}`;

@@ -19,11 +19,11 @@ import { SHORT_KEEP_MS } from '../../../core/kit/memory-budget.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { nodeFileSystem } from '../../kit/files/file-system.ts';
 import { spaceAt } from '../../kit/free-space.ts';
+import { resultCodeOf } from '../../kit/sql/sqlite-errors.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { threadBudget } from '../../kit/thread-memory.ts';
 import type { Engine } from './disk-store.ts';
 import { checkMovable, shrinksOnlyByCopy } from './old-stores.ts';
-import { resultCodeOf } from './sqlite-errors.ts';
 
 /** The store is open already, in this process or in another. */
 export class StoreLockedError extends Error {

@@ -186,9 +186,9 @@ t('--into writes a new file, which appears only once it is complete', async () =
     ['readings', 240],
     ['meter/days/history', 12],
   ]);
-  using database = new DatabaseSync(file, { returnArrays: true, readBigInts: true });
-  const sums = database.prepare(`select sum(wh), (select count(*) from readings) from "meter/days/history"`).get();
-  assert.equal(sums, [BigInt(sumOf(READINGS)), 240n]);
+  using database = new DatabaseSync(file);
+  const sums = database.prepare(`select sum(wh) wh, (select count(*) from readings) n from "meter/days/history"`).get();
+  assert.equal({ ...sums }, { wh: sumOf(READINGS), n: 240 });
   assert.match(await refusal('--into', file, 'readings'), 'exists already');
 });
 

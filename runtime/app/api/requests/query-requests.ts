@@ -11,7 +11,9 @@ import { tableNameOf } from '../../../../core/kit/table-names.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { noteYoungGarbage } from '../../../kit/large-garbage.ts';
 import type { KeptTable } from '../../../pipelines/base/state/kept-table.ts';
+import { windowsBetween } from '../../../pipelines/operations/keys/histories.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
+import { boundsOf } from '../../calls/operations/history-options.ts';
 import { count, maybe } from '../../calls/operations/param-fields.ts';
 import { loggedTopic } from './event-requests.ts';
 
@@ -67,12 +69,13 @@ export const QUERY_REQUESTS = {
       pipeline: text(),
       after: optional(object({ key: anyText, name: text() })),
       from: maybe(text()),
-      before: maybe(text()),
+      to: maybe(text()),
     },
-    ({ pipeline, ...request }, { host }) => {
+    ({ pipeline, after, ...times }, { host }) => {
       const table = host.pipelines.keys.tableOf(pipeline);
       if (!table.outline?.hasHistory) throw new RangeError(`${pipeline} has no history`);
-      return table.all.query((records) => windowsIn(records, table, request));
+      const range = windowsBetween(table, { pipeline, ...boundsOf(times) });
+      return table.all.query((records) => windowsIn(records, table, { after, ...range }));
     },
   ),
 } satisfies AdminRequestGroup<Runtime>;

@@ -32,18 +32,24 @@ export async function historyPageOf(table: KeptTable, request: HistoryRequest): 
   const { pipeline, key, from, to, ...page } = request;
   if (!table.outline?.hasHistory)
     throw new RangeError(`${pipeline} has no history: that needs a keep with historyMs, behind a window`);
-  const { timezone = 'UTC' } = table.outline;
+  const { entries, next } = await table.entriesOf(key, { ...page, ...windowsBetween(table, { pipeline, from, to }) });
+  return { entries: entries.map(({ name, value }) => ({ name, ...windowIn(value) })), next };
+}
+
+/** The range of the windows' names. @throws RangeError */
+export function windowsBetween(
+  table: KeptTable,
+  { pipeline, from, to }: Pick<HistoryRequest, 'pipeline' | 'from' | 'to'>,
+) {
+  const { timezone = 'UTC' } = table.outline ?? {};
   // An ISO time sorts before the windows of this start, and after all earlier ones (`windowName`).
   const nameAt = (option: string, bound: HistoryBound | undefined): string | undefined => {
     if (bound === undefined || bound.hasZone) return bound?.text;
     if (timezone !== null) return isoTime(parseTime(bound.text, undefined, timezone));
     const problem = `${JSON.stringify(bound.text)} has no time zone, and each value of ${pipeline} brings its own`;
-    throw new RangeError(`${option}: ${problem}. Set the option timezone to that of the key`);
+    throw new RangeError(
+      `${option}: ${problem}. Set the option timezone to that of the key, or write the time with its offset`,
+    );
   };
-  const { entries, next } = await table.entriesOf(key, {
-    ...page,
-    from: nameAt('from', from),
-    before: nameAt('to', to),
-  });
-  return { entries: entries.map(({ name, value }) => ({ name, ...windowIn(value) })), next };
+  return { from: nameAt('from', from), before: nameAt('to', to) };
 }
