@@ -8,7 +8,7 @@ import { streamSSE } from 'hono/streaming';
 import { fromEvent, takeUntil } from 'rxjs';
 import { type App, EventDataError } from 'threadkeeper';
 import { meter } from './meter.ts';
-import { type Call, calls, plans } from './topics.ts';
+import { type Call, calls, type Plan, plans } from './topics.ts';
 
 const PAGE = readFileSync(new URL('page.html', import.meta.url), 'utf8');
 
@@ -17,7 +17,7 @@ export function routesOf(app: App) {
     .use(bodyLimit({ maxSize: 500_000 }))
     .get('/', (c) => c.html(PAGE))
     .post('/customers/:customer/plans', async (c) => {
-      await app.publish(plans, { type: 'plan', partitionkey: c.req.param('customer'), data: await c.req.json() });
+      await app.publish(plans, { type: 'plan', partitionkey: c.req.param('customer'), data: await c.req.json<Plan>() });
       return c.body(null, 202);
     })
     .post('/customers/:customer/calls', async (c) => {
