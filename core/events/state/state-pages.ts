@@ -32,7 +32,7 @@ export interface StatesOptions<Field extends string = never> {
   readonly limit?: number | undefined;
   /**
    * Sorts by a field of the state, such as `'total.cents'`, or with `true` by the state itself. Numbers sort before strings. Keys without
-   * the field come last, and ties go by key, also with `reverse`. It reads all keys once for each 5000 that it lists, and more often for large states. Default: by key.
+   * the field come last, and ties go by key, also with `reverse`. A listing reads all keys, and sorts them once. Default: by key.
    */
   readonly orderBy?: Field | true | undefined;
   /** Begins with the largest value, or without `orderBy` with the last key. Default false. */
@@ -70,7 +70,7 @@ export interface StatePage<State = unknown> {
 }
 
 export const PAGE_KEYS_MAX = 1000;
-/** Each page with `orderBy` reads all keys, so it should be as large as a response allows. */
+/** The first page with `orderBy` reads all keys. A request for this many says that more pages will follow. */
 export const SORTED_PAGE_KEYS_MAX = 5000;
 /** A page ends after so many characters, so that it fits into one response. */
 export const PAGE_CHARS_MAX = 1 << 19;

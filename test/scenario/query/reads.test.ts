@@ -116,6 +116,30 @@ t('a sorted list is whole if large states end its pages early', async () => {
   assert.equal(await keysOf(app.states('notes', { orderBy: 'n', reverse: true })), keys.toReversed());
 });
 
+t('a sorted list reads each state only a few times, however many pages it has, and follows deletions', async () => {
+  let reads = 0;
+  const view = {
+    store: (state: unknown) => ({ state }),
+    show(state: unknown) {
+      reads += 1;
+      return state;
+    },
+  };
+  const use = defineHandler({ name: 'counted', state: true, view, create: () => ({ handle() {} }) });
+  const app = await testTopology({ pipelines: [{ name: 'notes', topic: 'notes', handler: { use } }] });
+  opened.push(app);
+  const keys = [...Array(60).keys()].map((n) => `k${(n * 7) % 60}`);
+  for (const [n, key] of keys.entries()) await app.setState('notes', key, { state: { n, text: 'x'.repeat(200_000) } });
+  reads = 0;
+  assert.equal(await keysOf(app.states('notes', { orderBy: 'n' })), keys);
+  assert.ok(reads >= keys.length && reads <= 3 * keys.length, `${reads} reads`);
+
+  const listed: string[] = [];
+  for await (const { key } of app.states('notes', { orderBy: 'n' }))
+    if (listed.push(key) === 1) await app.setState('notes', keys[50] ?? '', { state: null });
+  assert.equal(listed, keys.toSpliced(50, 1));
+});
+
 t('long lists continue over pages, also if the last key of a page changes meanwhile', async () => {
   const app = await open('defineApp');
   const length = SORTED_PAGE_KEYS_MAX + 500;

@@ -489,7 +489,7 @@ export abstract class Operations {
 
   /**
    * Lists a pipeline's keys with their committed state, timers and labels, by key or by `orderBy`. It reads one page at a time, so it is not
-   * a snapshot: a key that changes meanwhile appears with either state. With `orderBy`, such a key may move to another page.
+   * a snapshot: a key that changes meanwhile appears with either state. With `orderBy`, such a key may keep the place of its former state.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
    *
    * @example

@@ -33,7 +33,7 @@ import type { KeyStates } from '../../base/state/key-states.ts';
 import type { StatesSelection } from '../../base/state/selected-states.ts';
 import { countStates } from '../../keys/count-states.ts';
 import { followStream, type Whole } from '../../keys/key-streams/follow-stream.ts';
-import { sortedStates } from '../../keys/sorted-states.ts';
+import { SortedStates } from '../../keys/sorted-states.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { logsFor, writerOf } from '../../lifecycle/services.ts';
 import { type CatchUpOptions, catchUp, type Offsets, ownOffsets, type Reach, reachedOffsets } from './catch-up.ts';
@@ -52,6 +52,7 @@ export class KeyOperations {
   readonly #running: RunningPipelines;
   /** By intake. */
   readonly #setters = new WeakMap<object, StateSetter>();
+  readonly #sorted = new SortedStates();
 
   constructor(running: RunningPipelines) {
     this.#running = running;
@@ -87,7 +88,8 @@ export class KeyOperations {
 
   /** One page of `Runtime.states` with `orderBy`. */
   async sortedStates(pipeline: string, request: StatePageRequest, signal?: AbortSignal): Promise<StatePage> {
-    return await sortedStates(this.tableOf(pipeline), request, { clock: this.#running.services.seams.clock, signal });
+    const { clock } = this.#running.services.seams;
+    return await this.#sorted.page(pipeline, this.tableOf(pipeline), request, { clock, signal });
   }
 
   /** See `Runtime.countStates`. */
