@@ -109,6 +109,7 @@ export { type OwnersQuestion, planOwners } from '../kit/placement/partition-owne
 export { backoffMs } from '../kit/retry.ts';
 export { decodeText, encodingFrom, encodingOf, openDecoder, type TextEncoding } from '../kit/saved-text.ts';
 export { SerialQueue, SerialQueues } from '../kit/serial-queue.ts';
+export type { ColumnType } from '../kit/sql/columns.ts';
 export type { StandardIssue, StandardResult, StandardSchema } from '../kit/standard-schema.ts';
 export { localTimeIn, timeZone } from '../kit/time-zone.ts';
 export { type DateOrder, parseTime, UNIX_TIME_MIN, unixTimeMs } from '../kit/written-time.ts';
@@ -191,6 +192,7 @@ export type {
   TransactionPart,
   ZnodeAccess,
 } from './steps.ts';
+export { defineTable, type TableDefinition, type TableOptions } from './table-definition.ts';
 export type { Task, TaskContext, TaskError, TaskOutcome, TaskRequest, TaskSetting, TaskSettings } from './tasks.ts';
 export { asUtf8 } from './text-stream.ts';
 export type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from './topic-access.ts';

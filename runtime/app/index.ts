@@ -43,6 +43,8 @@ export type { KeyChange } from '../../core/events/state/key-record.ts';
 export type { SetStateOptions } from '../../core/events/state/set-state.ts';
 export type { CountOptions, KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
 export type { StateUpdate, StateUpdatesOptions } from '../../core/events/state/state-updates.ts';
+export type { TableColumn } from '../../core/events/tables/spec.ts';
+export type { StatementStatus, TableStatus } from '../../core/events/tables/status.ts';
 export type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 export {
   type DataOf,
@@ -71,6 +73,7 @@ export type {
   EventConsumer,
 } from '../events/topics.ts';
 export { DirectoryInUseError } from '../kit/files/storage-errors.ts';
+export type { SqlParameters } from '../kit/sql/requests.ts';
 export type {
   HeldTime,
   LimiterStatus,
@@ -84,6 +87,7 @@ export type { RedriveOptions, RedriveReport } from '../pipelines/event-path/dead
 export type { PauseOptions } from '../pipelines/lifecycle/pauses.ts';
 export type { TimelineOptions } from '../pipelines/operations/keys/timelines.ts';
 export type { Pipelines, ReleaseOptions } from '../pipelines/pipelines.ts';
+export type { QueryOptions } from '../tables/calls.ts';
 export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './assembly/runtime.ts';
 export type { LockWaitOptions } from './calls/coordination/coordinated-operations.ts';
 export type { Member } from './calls/coordination/coordinator.ts';

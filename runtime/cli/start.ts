@@ -82,6 +82,8 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     await reloads?.close();
     const code = (await host.stop(opened)) ? ExitCode.ok : ExitCode.failure;
     leaveClosedTerminal();
+    const statement = runtime.parts.pipelines.tables?.leftRunning;
+    if (statement !== undefined) await exitDespiteStatement(statement, code);
     // Pipelines may still wait for space on a full disk, which must not delay the exit.
     if (!hasBegun) process.exit(code);
     return code;
@@ -105,6 +107,14 @@ async function exitDespiteLeftovers(): Promise<void> {
   log('warn', `exiting, although a plugin has left ${describeOpenHandles()}. ${fix}`);
   await flushOutput();
   process.exit();
+}
+
+/** `process.exit` would wait for the statement's thread. Another program in place of ours ends it, and still gives the exit code. */
+async function exitDespiteStatement(statement: string, code: number): Promise<void> {
+  log('warn', `exiting, although a statement still runs: ${statement}`);
+  await flushOutput();
+  if (process.platform === 'win32') process.kill(process.pid, 'SIGKILL');
+  else process.execve?.(process.execPath, [process.execPath, '--eval', `process.exitCode = ${code}`], {});
 }
 
 function flushOutput(): Promise<unknown> {

@@ -20,6 +20,7 @@ import {
   fullStatus,
   withoutFindings,
 } from './status.ts';
+import { formatSqlTables } from './status-tables.ts';
 
 /** Beyond this, only pipelines that have something to report get a row. */
 const ROWS_MAX = 20;
@@ -45,6 +46,7 @@ export function formatSummary(sent: RuntimeStatus, width: number): string {
   const paragraphs = [
     formatHealth(status).map(wrap),
     formatRows(flows, status, width),
+    formatSqlTables(sent),
     withoutFindings(notes, status).map(printable).map(wrap),
     ofProcess.map(wrap),
   ];

@@ -20,6 +20,7 @@ import type { MemoryStatus, PipelineStatus, TopicStatus } from '../pipelines/bas
 import { formatTable } from './base/printing.ts';
 import { mebibytes } from './base/progress.ts';
 import { formatStream } from './status-streams.ts';
+import { formatSqlTables, formatStatements } from './status-tables.ts';
 
 const PORT_COLUMNS = [
   { key: 'kafkaPort', head: 'kafka' },
@@ -43,6 +44,7 @@ export function formatStatus(sent: RuntimeStatus): string {
     ...formatFlows(flowsOf(status)),
     ...formatMemory(pipelines.memory),
     ...formatDuplicates(pipelines.topics),
+    ...[...formatSqlTables(sent), ...formatStatements(sent)].flatMap((table) => ['', table]),
     '',
     connection === undefined ? formatReplicas(status) : describeConnection(connection),
     ...formatBackup(status),

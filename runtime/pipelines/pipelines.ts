@@ -98,6 +98,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   const config = await catalog.withStoredNames(options.config, origin);
   const loader = mainThreadLoader(directory, seams, { apps: options.apps });
   const checked = await checkPipelines({ config, loader, origin, directory, seams, wrapHandler });
+  await options.tables?.check(config, origin);
   const admission = admitted(await catalog.check(config, 'start'), origin);
   await options.upgrade?.({ config, checked, origin, hooks: loader.hooks });
   const pipelines = new Pipelines({ ...options, config }, seams, loader);

@@ -18,6 +18,7 @@ import type { RequestOptions } from '../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../core/events/results/unknown-pipeline.ts';
 import type { Plugin } from '../../core/hooks/define.ts';
 import type { PluginLog } from '../../core/hooks/steps.ts';
+import { sectionOfTables, type TableDefinition } from '../../core/hooks/table-definition.ts';
 import {
   type EventInitOf,
   type ReplyOf,
@@ -58,6 +59,7 @@ import type { Config } from '../pipelines/base/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../pipelines/base/pipeline-status.ts';
 import { checkCall } from '../pipelines/call-options.ts';
 import { type Pipelines, startPipelines } from '../pipelines/pipelines.ts';
+import { AppTables } from '../tables/app-tables.ts';
 import { type InjectedFault, InjectedFaults, type TopologyFault } from './injected-faults.ts';
 import { mapRecipes, mapStore } from './map-coordination.ts';
 import { historyOf } from './map-history.ts';
@@ -79,6 +81,8 @@ export interface TestTopologyOptions {
   readonly plugins?: readonly unknown[];
   /** As for `defineApp`: each becomes a pipeline, whose options an entry of `pipelines` with its name can set. Default: none. */
   readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
+  /** SQL tables, as for `defineApp`, or as in the configuration. They are in memory, and `timeoutMs` ends no statement. Default: none. */
+  readonly tables?: readonly TableDefinition[] | Readonly<Record<string, unknown>> | undefined;
   /** As in the configuration. Default `log`. */
   readonly propagator?: unknown;
   /** As in the configuration. Default: none. */
@@ -177,6 +181,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   eventLog.definitionsOf = (topic) => pipelines && definitionsMerging(topic, pipelines.declared);
   const apps = new TopologyApps({ znodes, znodeHost, seams });
   const parts = { clock, startMs, znodes, znodeHost, seams, record, faults, calls, reports, frameMs, eventLog, stop };
+  const tables = new AppTables({ storeDirectory: null, restoredFrom: undefined, keepsOthers: false });
   let topology: TestTopology | undefined;
   try {
     pipelines = await startPipelines({
@@ -197,10 +202,13 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
       aroundCall: (pipeline, signal, call) => calls.track(`pipeline ${pipeline}`, signal, call),
       apps: apps.all,
-      beforeStart(opened) {
-        topology = new TestTopology({ ...parts, apps, pipelines: opened, config: config.config });
+      tables,
+      async beforeStart(opened) {
+        await tables.open(opened);
+        topology = new TestTopology({ ...parts, apps, tables, pipelines: opened, config: config.config });
       },
     });
+    tables.start();
     apps.all.start();
     await clock.advance(0);
     // `startPipelines` has called `beforeStart`.
@@ -237,6 +245,7 @@ interface TopologyParts extends EarlyParts {
   readonly frameMs: number;
   readonly eventLog: MemoryEventLog;
   readonly pipelines: Pipelines;
+  readonly tables: AppTables;
   readonly config: Config;
   readonly apps: TopologyApps;
   readonly stop: () => void;
@@ -266,13 +275,13 @@ export class TestTopology extends CoordinatedOperations {
   /** @internal Use `testTopology`. */
   constructor(parts: TopologyParts) {
     super();
-    const { pipelines } = parts;
+    const { pipelines, tables } = parts;
     const status = async () => {
       const { notices = [], ...own } = this.status();
-      const facts = { replicas: [], pipelines: own, plugins: await pipelines.health() };
+      const facts = { replicas: [], pipelines: own, ...tables.status(), plugins: await pipelines.health() };
       return { ...facts, findings: findingsOf(facts), ...noticesMember(notices) };
     };
-    this.#host = { pipelines, status, znodeHost: async () => parts.znodeHost };
+    this.#host = { pipelines, tables, status, znodeHost: async () => parts.znodeHost };
     this.#parts = parts;
     this.clock = parts.clock;
     this.znodes = parts.znodes;
@@ -287,7 +296,7 @@ export class TestTopology extends CoordinatedOperations {
       seams: parts.seams,
     });
     const consume = this.consume.bind(this);
-    parts.apps.connect({ pipelines, status, consume, consumers: this.#consumers, join: this.#join });
+    parts.apps.connect({ pipelines, tables, status, consume, consumers: this.#consumers, join: this.#join });
   }
 
   /**
@@ -651,6 +660,7 @@ async function readConfig(
     topics,
     pipelines = [],
     schemas = {},
+    tables,
     limiters,
     timeline,
     znodes = {},
@@ -669,6 +679,7 @@ async function readConfig(
     topics,
     pipelines: handlers ? withHandlers(pipelines, listed) : pipelines,
     schemas,
+    tables: Array.isArray(tables) ? sectionOfTables(tables, 'testTopology') : tables,
     limiters,
     timeline,
     znodes: znodes instanceof MapZnodes ? {} : znodes,

@@ -22,7 +22,7 @@ export interface EarlyParts {
 }
 
 interface OpenTopology
-  extends Pick<OperationHost, 'pipelines' | 'status'>,
+  extends Pick<OperationHost, 'pipelines' | 'tables' | 'status'>,
     Pick<ConsumeHost, 'consumers' | 'join'>,
     Pick<AppTarget['topics'], 'consume'> {}
 
@@ -76,6 +76,9 @@ export class TopologyApps {
     return {
       get pipelines() {
         return open().pipelines;
+      },
+      get tables() {
+        return open().tables;
       },
       status: () => open().status(),
       znodeHost: async () => this.#parts.znodeHost,

@@ -114,7 +114,7 @@ t("it has each of an app's methods, also where no pipelines run", async () => {
   const namesOf = (one: object): string[] =>
     one === Object.prototype ? [] : [...Object.getOwnPropertyNames(one), ...namesOf(Object.getPrototypeOf(one))];
   const inner =
-    /^(constructor|hostLog|seams|perform|observe|coordinator|guardCall|owning|watching|watchPath|withoutStart)$/;
+    /^(constructor|hostLog|seams|perform|observe|coordinator|guardCall|owning|watching|followingRows|watchPath|withoutStart)$/;
   const methods = new Set(namesOf(defineApp()).filter((name) => !inner.test(name) && name !== 'close'));
   for (const other of [app, absentApp(() => Promise.reject())])
     assert.equal(

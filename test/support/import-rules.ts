@@ -16,7 +16,7 @@ export interface ImportRule {
 }
 
 /** From the ground up: a room uses itself and the rooms before it, never those after it. core has the first four. */
-const ROOMS = ['kit', 'ensemble', 'client', 'events', 'pipelines', 'app'] as const;
+const ROOMS = ['kit', 'ensemble', 'client', 'events', 'pipelines', 'tables', 'app'] as const;
 type Room = (typeof ROOMS)[number];
 const DOORS = [
   'threadkeeper',
@@ -58,7 +58,7 @@ function events(folder: string, below: readonly string[]): ImportRule {
 
 /** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics disk groups kafka log move schemas registry
-  store labels tenants tasks state entries key-streams results task-requests operators progress scheduling timeline plan time notices reprocess erase`.split(
+  store labels tenants tasks state entries key-streams results task-requests operators progress scheduling timeline plan time notices reprocess erase tables`.split(
   /\s+/,
 );
 /** `*` stands for the files that lie directly in the group's folder. */
@@ -236,6 +236,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   { ...core('core/events/', ...upTo('client', 'core')), from: 'core/compat/' },
   { from: 'plugins/compat/', areas: [...RUNS, 'plugins/'], packages: ['rxjs'], node: true },
   ...inOrder(PIPELINES, PIPELINE_FOLDERS),
+  runtime('tables'),
   events('registry', ['shared']),
   events('store', []),
   // They ask a run's view, and know nothing of how it is stored.

@@ -21,15 +21,19 @@ interface Erase {
   readonly chosen: readonly PipelineShape[];
   /** Where a topic is, if that makes a difference. `compacted` is external, and would get tombstones. Null if it is covered anyway. */
   readonly placeOf: (topic: string) => 'local' | 'compacted' | null;
+  /** The topics that SQL tables read. It covers those too, unless they are outputs that need a decision. */
+  readonly ofTables?: readonly string[];
 }
 
 /** @throws RangeError if one of them needs a decision */
-export function outputsToErase({ all, chosen, placeOf }: Erase): readonly string[] {
+export function outputsToErase({ all, chosen, placeOf, ofTables = [] }: Erase): readonly string[] {
   const writes = all.flatMap(writesOf);
   const mixed = topicsWithOtherKeys(writes, chosen);
   const outputs = [...new Set(writes.filter((one) => chosen.includes(one.pipeline)).map(({ topic }) => topic))].sort();
-  const same = outputs.filter((topic) => placeOf(topic) === 'local' && !mixed.has(topic));
-  const open = outputs.filter((topic) => placeOf(topic) !== null && !same.includes(topic));
+  const isSafe = (topic: string): boolean =>
+    (placeOf(topic) === 'local' || ofTables.includes(topic)) && !mixed.has(topic);
+  const open = outputs.filter((topic) => placeOf(topic) !== null && !isSafe(topic));
+  const same = [...new Set([...outputs.filter(isSafe), ...ofTables])].filter((topic) => !open.includes(topic));
   if (open.length === 0) return same;
   const reasons = open.map((topic) => `topic ${topic} ${mixed.get(topic) ?? 'is external, and would get tombstones'}`);
   const everywhere = `To erase everywhere, if the keys mean the same there, ${passTopics([...same, ...open])}`;

@@ -49,6 +49,7 @@ export interface ConfigShape extends FlowShape {
   readonly strict?: boolean;
   readonly timeline?: { readonly keepMs: number };
   readonly limiters?: Readonly<Record<string, unknown>>;
+  readonly tables?: Readonly<Record<string, unknown>> | undefined;
   /** Settings by name. */
   readonly ensemble: object;
   readonly znodes: Readonly<Record<string, string>>;

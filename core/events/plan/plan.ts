@@ -23,6 +23,7 @@ export type PlanStep =
   | { readonly type: 'set-strict'; readonly strict: boolean }
   | { readonly type: 'set-timeline'; readonly keepMs: number }
   | { readonly type: 'set-limiter' | 'drop-limiter'; readonly limiter: string }
+  | { readonly type: 'add-table' | 'change-table' | 'drop-table'; readonly table: string }
   | { readonly type: 'load-plugin'; readonly plugin: string }
   | { readonly type: 'create-znode'; readonly path: string }
   | { readonly type: 'open-topic'; readonly topic: string }
@@ -122,6 +123,7 @@ export function plan(question: PlanInput): Plan {
       ...removed.map(({ name }): PlanStep => ({ type: 'remove-pipeline', pipeline: name })),
       ...changes.map((change): PlanStep => ({ type: 'change-pipeline', ...change })),
       ...added.map(({ name }): PlanStep => ({ type: 'add-pipeline', pipeline: name })),
+      ...tableSteps(running, wanted),
       ...topics.closing,
     ],
     // That setting is a function, which is a new one each time its file is loaded.
@@ -139,6 +141,14 @@ function limiterSteps({ limiters: before = {} }: ConfigShape, { limiters: after 
   return Object.keys({ ...before, ...after })
     .filter((limiter) => !isSame(before[limiter], after[limiter]))
     .map((limiter) => ({ type: Object.hasOwn(after, limiter) ? 'set-limiter' : 'drop-limiter', limiter }));
+}
+
+function tableSteps({ tables: before = {} }: ConfigShape, { tables: after = {} }: ConfigShape): PlanStep[] {
+  const changed = Object.keys({ ...before, ...after }).filter((table) => !isSame(before[table], after[table]));
+  return changed.sort().map((table) => {
+    if (!Object.hasOwn(after, table)) return { type: 'drop-table', table };
+    return { type: Object.hasOwn(before, table) ? 'change-table' : 'add-table', table };
+  });
 }
 
 function changeOf(old: PipelineShape, wanted: PipelineShape, edited: ReadonlySet<string>): PipelineChange | null {

@@ -101,6 +101,12 @@ export const FINDING_KINDS = {
     failsReadiness: true,
     subject: 'the process',
   },
+  'table-stopped': {
+    level: 'bad',
+    label: 'Table stopped',
+    means: 'A SQL table cannot follow its source, so queries that read it fail.',
+    advice: 'Fix the cause. The table then continues by itself.',
+  },
   'no-handler': {
     level: 'bad',
     label: 'No handler',
@@ -494,6 +500,19 @@ export const FINDING_KINDS = {
     label: 'Left behind',
     means: 'A removed or changed pipeline has left data, or its old topic still gets events.',
     advice: 'Bring the pipeline back, or run `threadkeeper events forget PIPELINE`.',
+  },
+  'statement-overdue': {
+    level: 'warn',
+    label: 'Statement overdue',
+    means:
+      'A SQL statement has passed its `timeoutMs`. It keeps a thread busy, and holds up erases and the exit of the process.',
+    advice: 'Correct the statement, or give it an index or a summary. If it does not end, restart the process.',
+  },
+  'invalid-rows': {
+    level: 'warn',
+    label: 'Invalid rows',
+    means: 'A SQL table has NULL in place of values that do not fit their columns.',
+    advice: "Select the rows `where invalid is not null`. Then correct their values, or the column's type.",
   },
   'invalid-znode': {
     level: 'warn',

@@ -52,6 +52,13 @@ export const NOTICE_KINDS = {
     advice: `If the name is wrong, correct it. ${REPAIR}`,
     isLogged: 'once',
   },
+  'empty-column': {
+    label: 'Empty column',
+    appears: 'A SQL table has rows, and none has ever had a value for one of its columns.',
+    ends: 'A value has that field, or you change the column.',
+    advice: 'If the field is wrong, correct it. A path in "of" begins at the value: write total, and not data.total.',
+    isLogged: 'once',
+  },
   'empty-join-side': {
     label: 'Empty side of a join',
     appears: "None of a join's last 1,000 events belongs to its left side, or none to its right side.",

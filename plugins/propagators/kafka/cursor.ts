@@ -102,6 +102,6 @@ export async function* scanFrom(
     maxWaitMs = read.next > next ? 0 : REST_WAIT_MS;
     next = read.next;
     onRead?.(read);
-    yield { events: eventsIn(cluster.context.topic, read).events, next, end };
+    yield { events: eventsIn(cluster.context.topic, read).events, next, end, ...(read.hasGaps && { hasGaps: true }) };
   }
 }

@@ -48,6 +48,8 @@ export interface ReadBatches {
   /** Committed and aborted ones, without control batches. */
   readonly batches: readonly { readonly batch: RecordsBatch; readonly isAborted: boolean }[];
   readonly next: number;
+  /** Set if compaction has removed records from these offsets. */
+  readonly hasGaps?: boolean;
 }
 
 /** Fetches the batches of partitions from an offset each, with concurrent requests to their brokers. */
@@ -144,18 +146,19 @@ export function readCommitted(
   const aborts = [...(abortedTransactions ?? [])].sort((a, b) => Number(a.firstOffset - b.firstOffset));
   const aborting = new Set<bigint>();
   const batches: { batch: RecordsBatch; isAborted: boolean }[] = [];
-  let next = from;
+  let [next, hasGaps] = [from, false];
   for (const batch of records ?? []) {
     const last = batch.firstOffset + BigInt(batch.lastOffsetDelta);
     while (aborts[0] !== undefined && aborts[0].firstOffset <= last) {
       aborting.add(aborts[0].producerId);
       aborts.shift();
     }
+    hasGaps ||= batch.records.length < Number(last) + 1 - next;
     next = Math.max(next, Number(last) + 1);
     if ((batch.attributes & CONTROL) !== 0) aborting.delete(batch.producerId);
     else batches.push({ batch, isAborted: (batch.attributes & TRANSACTIONAL) !== 0 && aborting.has(batch.producerId) });
   }
-  return { partition, from, batches, next };
+  return { partition, from, batches, next, ...(hasGaps && { hasGaps }) };
 }
 
 type ReadablePartition = Pick<fetchV17.FetchResponsePartition, 'partitionIndex' | 'records' | 'abortedTransactions'>;

@@ -39,6 +39,7 @@ import type { Observable } from '../../kit/rxjs.ts';
 import { PluginApps } from '../../pipelines/base/plugins/plugin-apps.ts';
 import { checkCall } from '../../pipelines/call-options.ts';
 import type { Pipelines } from '../../pipelines/pipelines.ts';
+import type { AppTables } from '../../tables/app-tables.ts';
 import { CoordinatedOperations, LazyCoordinator } from '../calls/coordination/coordinated-operations.ts';
 import type { Coordinator } from '../calls/coordination/coordinator.ts';
 import type { RuntimeCoordination } from '../calls/coordination/runtime-coordination.ts';
@@ -387,6 +388,12 @@ export class Runtime extends CoordinatedOperations {
    */
   async processes(): Promise<readonly ProcessStatus[]> {
     return await this.#parts.processes.status();
+  }
+
+  /** @internal @throws RangeError before the start */
+  get tables(): AppTables {
+    if (this.#parts.pipelines.tables === null) throw new RangeError('the runtime is still starting: try again');
+    return this.#parts.pipelines.tables;
   }
 
   /** @internal Null: no other process shares the pipelines. */

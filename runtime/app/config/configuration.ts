@@ -3,6 +3,7 @@
  * names.
  */
 
+import { type TABLE_SETTINGS, tableName, tableSettings } from '../../../core/events/tables/settings.ts';
 import type { ConfiguredPlugin, Plugin } from '../../../core/hooks/define.ts';
 import {
   derived,
@@ -77,6 +78,8 @@ export const SECTIONS = {
   pipelines: list(orPath(inPlace(written(PIPELINE_SETTINGS), {}))),
   /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
+  /** SQL tables by name, for `query` and `query$`. Each is an index of a topic or of state, and is built again when you change it. */
+  tables: record(tableSettings(), tableName()),
   /** Limits that handlers, tasks and workflow steps share, by name. They count in each process. */
   limiters: record(written(LIMIT_SETTINGS), plainName()),
   /** Records what happens to each key, for `runtime.timeline` and the web page. */
@@ -92,6 +95,7 @@ export const LIVE_SECTIONS = [
   'topics',
   'pipelines',
   'schemas',
+  'tables',
   'limiters',
   'timeline',
 ] as const;
@@ -181,6 +185,7 @@ export interface Configuration
     Key<Sectioned, 'plugins', readonly (PluginUse | readonly [use: PluginUse, options: unknown])[]>,
     Key<Sectioned, 'propagator', Step>,
     Key<Sectioned, 'topics', Readonly<Record<string, TopicEntry>>>,
+    Key<Sectioned, 'tables', Readonly<Record<string, Loose<ValuesOf<typeof TABLE_SETTINGS>>>>>,
     Key<Sectioned, 'limiters', Readonly<Record<string, Loose<ValuesOf<typeof LIMIT_SETTINGS>>>>>,
     Key<Sectioned, 'timeline', Loose<ValuesOf<typeof TIMELINE_SETTINGS>>>,
     Key<Sectioned, 'pipelines', readonly PipelineSettings[]>,

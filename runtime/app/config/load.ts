@@ -25,6 +25,7 @@ import { fileError } from './file-content.ts';
 import { type ConfigFile, directoryOf, findConfigFile, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
+import { completeTables } from './tables.ts';
 import { unreadFiles } from './unread-files.ts';
 import { fillVariables, type Placeholders, secretFiller } from './variables.ts';
 
@@ -125,6 +126,8 @@ export async function inspectConfig(options: LoadOptions): Promise<{
   if (ensemble.connect !== null) problems.push(...eventLogProblems(flow, fileOrigin));
   const topics = new Set([...flow.pipelines.map(({ topic }) => topic), ...Object.keys(flow.topics)]);
   const schemas = completeSchemas(sections.schemas ?? {}, topics, { origin: fileOrigin, problems });
+  const place = { origin: fileOrigin, directory, problems };
+  const tables = sections.tables && completeTables(sections.tables, { ...flow, ensemble, schemas }, place);
   for (const section of LIVE_SECTIONS) {
     origins[section] = sections[section] === undefined ? 'default' : fileOrigin;
   }
@@ -136,6 +139,7 @@ export async function inspectConfig(options: LoadOptions): Promise<{
     ...flow,
     [FILL_SECRETS]: secretFiller(env, source.placeholders),
     schemas,
+    ...tables,
     ...(sections.timeline === undefined ? {} : { timeline: { keepMs: sections.timeline.keepMs ?? 0 } }),
   });
   const { $schema: _, ensemble: __, ...others } = source.written;

@@ -8,6 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { fieldOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
+import { topicsOfTables } from '../../../core/events/tables/settings.ts';
 import { deadLetterTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { stepOf } from '../../pipelines/base/config/inline-plugin.ts';
@@ -45,6 +46,7 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
   }
   let { propagator } = chosen;
   if (named === undefined && hasDeadLetters(name, sections)) propagator = withoutRetention(propagator);
+  else if (named === undefined && isOfLatestRows(name, sections)) propagator = keepingEachKey(propagator);
   for (const [option, value] of Object.entries(options)) {
     const [key, found] = [`topics.${name}.${option}`, JSON.stringify(value)];
     const { path, wanted } = translate(use, option, value);
@@ -77,11 +79,38 @@ function withoutRetention(propagator: StepConfig): StepConfig {
   if (isCompacted) options = withValue(options, cleanup.path, cleanup.wanted);
   // With `delete`, the broker's default retention would begin to apply.
   const mustOverride = isCompacted && use === 'kafka';
-  for (const option of ['retentionMs', 'retentionBytes', ...(use === 'log' ? ['keepHandledMs'] : [])]) {
-    const { path, wanted } = translate(use, option, null);
+  for (const { path, wanted } of retentionsOf(use))
     if (mustOverride || path.reduce(fieldOf, options) != null) options = withValue(options, path, wanted);
-  }
   return options === propagator.options ? propagator : { ...propagator, options };
+}
+
+/** Whether a table with `rows: 'latest'` is what creates the topic. */
+function isOfLatestRows(topic: string, { tables, pipelines = [] }: Sections): boolean {
+  return topicsOfTables(tables, 'latest').has(topic) && !pipelines.some((one) => one.topic === topic);
+}
+
+/** Kafka's brokers have a retention by default, so there it is always turned off. */
+function keepingEachKey(propagator: StepConfig): StepConfig {
+  const { use } = propagator;
+  if (use !== 'log' && use !== 'kafka') return propagator;
+  let { options } = propagator;
+  for (const { path, wanted } of retentionsOf(use))
+    if (use === 'kafka' || path.reduce(fieldOf, options) != null) options = withValue(options, path, wanted);
+  return options === propagator.options ? propagator : { ...propagator, options };
+}
+
+/** The option by which a topic deletes old events, if it has one. */
+export function retentionIn({ use, options }: StepConfig): string | undefined {
+  const valueAt = (path: readonly string[]): unknown => path.reduce(fieldOf, options);
+  if (valueAt(translate(use, 'cleanup', null).path) === 'compact') return undefined;
+  const isSet = ({ path }: { readonly path: readonly string[] }): boolean => Number(valueAt(path) ?? -1) >= 0;
+  return retentionsOf(use).find(isSet)?.path.at(-1);
+}
+
+/** Each with the value that turns it off. */
+function retentionsOf(use: string) {
+  const options = ['retentionMs', 'retentionBytes', ...(use === 'log' ? ['keepHandledMs'] : [])];
+  return options.map((option) => translate(use, option, null));
 }
 
 function hasDeadLetters(topic: string, { pipelines }: Sections): boolean {

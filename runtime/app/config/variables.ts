@@ -126,7 +126,7 @@ function mapStrings(root: unknown, map: (text: string, path: Path) => string): u
     const after = before.map(([key, inner]) => [key, visit(inner, [...path, key])] as const);
     above.delete(value);
     if (after.some(([, inner], index) => !Object.is(inner, before[index]?.[1]))) {
-      return Array.isArray(value) ? after.map(([, inner]) => inner) : Object.fromEntries(after);
+      return Array.isArray(value) ? after.map(([, inner]) => inner) : { ...value, ...Object.fromEntries(after) };
     }
     unchanged.add(value);
     return value;

@@ -106,6 +106,12 @@ function formatStep(step: PlanStep): string {
       return `set limiter      ${step.limiter}`;
     case 'drop-limiter':
       return `drop limiter     ${step.limiter}`;
+    case 'add-table':
+      return `add table        ${step.table}`;
+    case 'change-table':
+      return `change table     ${step.table}`;
+    case 'drop-table':
+      return `drop table       ${step.table}`;
     case 'load-plugin':
       return `load plugin      ${step.plugin}`;
     case 'create-znode':

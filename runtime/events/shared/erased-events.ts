@@ -30,7 +30,20 @@ interface Erase extends TopicExtent {
   readonly hashes: readonly string[];
 }
 
+/** The erases of one topic, as plain data. */
+export interface StoredErases {
+  /** It changes with each erase. */
+  readonly version: number;
+  readonly erases: readonly Erase[];
+  readonly topicId: string;
+}
+
 export type IsErased = (stored: { readonly event: CloudEvent; readonly offset: number }, partition: number) => boolean;
+
+interface TopicLife {
+  readonly topic: string;
+  readonly topicId: string;
+}
 
 interface Place {
   readonly topic: string;
@@ -83,6 +96,16 @@ export class ErasedEvents {
     return isErased;
   }
 
+  /** For a reader that keeps what it has read. Null if no erase has come since that version. */
+  async since(version: number | null, signal: AbortSignal): Promise<StoredErases | null> {
+    const { topic, propagator } = this.#place;
+    const head = await this.#read(this.#pathOf(), signal);
+    if (head === null || head.version === version || propagator.bounds === undefined) return null;
+    const { topicId } = await propagator.bounds.extent(signal);
+    const erases = await readErases({ topic, topicId }, (path) => this.#read(path, signal));
+    return { version: head.version, erases, topicId };
+  }
+
   async *skipIn(scan: AsyncIterable<ScannedEvents>, partition: number, signal: AbortSignal) {
     let checking: Promise<IsErased | null> | undefined;
     for await (const piece of scan) {
@@ -107,23 +130,27 @@ export class ErasedEvents {
 }
 
 /** For the erases up to now. Null if none has covered this life of the topic. */
-export async function readErased(
-  { topic, topicId }: { readonly topic: string; readonly topicId: string },
-  read: Znodes['read'],
-): Promise<IsErased | null> {
+export async function readErased(life: TopicLife, read: Znodes['read']): Promise<IsErased | null> {
+  const erases = await readErases(life, read);
+  if (erases.length === 0) return null;
+  const hasKey = erasedKeyCheck({ erases, topicId: life.topicId });
+  return ({ event, offset }, partition) => event.type !== ERASED_EVENT && hasKey(keyOf(event), partition, offset);
+}
+
+async function readErases({ topic, topicId }: TopicLife, read: Znodes['read']): Promise<readonly Erase[]> {
   const jsonAt = async (page?: number) => jsonIn((await read(pathOf(topic, page)))?.data ?? null);
   const pages = Number((await jsonAt()) ?? 0);
   const erases: Erase[] = [];
   for (let page = 0; page < pages; page += 1)
     erases.push(...erasesIn(await jsonAt(page)).filter((one) => one.topicId === topicId));
-  return erases.length === 0 ? null : checkOf(erases, topicId);
+  return erases;
 }
 
 function pathOf(topic: string, page?: number): string {
   return `${ERASED_PATH}/${topic}${page === undefined ? '' : `/${page}`}`;
 }
 
-function checkOf(erases: readonly Erase[], topicId: string): IsErased {
+export function erasedKeyCheck({ erases, topicId }: Omit<StoredErases, 'version'>) {
   const prefixLengths = [...new Set(erases.map(({ prefixLength }) => prefixLength))];
   const byHash = new Map<string, Erase[]>();
   /** Later events need no hash. */
@@ -132,13 +159,12 @@ function checkOf(erases: readonly Erase[], topicId: string): IsErased {
     for (const hash of erase.hashes) byHash.getOrInsert(hash, []).push(erase);
     for (const [partition, end] of erase.ends.entries()) lastEnds[partition] = Math.max(end, lastEnds[partition] ?? 0);
   }
-  return ({ event, offset }, partition) => {
-    const key = offset < (lastEnds[partition] ?? 0) && event.type !== ERASED_EVENT ? keyOf(event) : null;
+  return (key: string | null, partition: number, offset: number): boolean => {
     const hasKey = (length: number | undefined) =>
       byHash
         .get(erasedKeyHash(topicId + key?.slice(0, length)))
         ?.some(({ prefixLength, ends }) => prefixLength === length && offset < (ends[partition] ?? 0));
-    return key !== null && prefixLengths.some(hasKey);
+    return key !== null && offset < (lastEnds[partition] ?? 0) && prefixLengths.some(hasKey);
   };
 }
 

@@ -218,8 +218,9 @@ export class Lifecycle {
     draining.abort(reason);
     ended.abort(reason);
     await services.pauses.untilWritten();
+    const closingTables = this.#running.tables?.close();
     closing.abort(reason);
-    await lock.untilReleased();
+    await Promise.all([lock.untilReleased(), closingTables]);
     await this.#running.converter?.close();
     for (const keys of services.keyStates.values()) keys.close();
     for (const pipeline of this.#running.all()) await pipeline.close();

@@ -10,6 +10,7 @@ import { inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../core/events/plan/outline.ts';
 import { RequestError, type RequestOptions } from '../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../core/events/results/unknown-pipeline.ts';
+import { topicsOfTables } from '../../../core/events/tables/settings.ts';
 import type { BrokerGroups, EventLogAccess, Restore } from '../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
 import type { ZnodeSource } from '../../../core/hooks/znode-definition.ts';
@@ -56,6 +57,7 @@ import type { Pipeline } from './pipeline.ts';
 import { PipelineLock, type UnfinishedWork } from './pipeline-lock.ts';
 import { priorityHints } from './priority-hints.ts';
 import { Rounds } from './rounds.ts';
+import type { TableAccess } from './table-access.ts';
 
 /** So many callers of `publish` continue in one piece. */
 const CALLERS_AT_ONCE = 128;
@@ -104,6 +106,8 @@ export interface RunningOptions {
   readonly onPublished?: (topic: string, events: readonly CloudEvent[]) => void;
   /** Wraps handlers that run on the main thread. Default: does nothing. */
   readonly wrapHandler?: WrapHandler;
+  /** @internal Default: there are no SQL tables. */
+  readonly tables?: TableAccess;
   /** @internal Wraps each call of `mapAsync`. Default: does nothing. */
   readonly aroundCall?: PipelineServices['aroundCall'];
 }
@@ -112,6 +116,7 @@ export class RunningPipelines {
   readonly loader: PluginLoader;
   readonly catalog: CatalogAccess;
   readonly upgrade: UpgradeData | undefined;
+  readonly tables: TableAccess | undefined;
   readonly origin: string;
   readonly wrapHandler: WrapHandler | undefined;
   readonly services: PipelineServices;
@@ -159,6 +164,7 @@ export class RunningPipelines {
     this.#converterOf = options.converterOf;
     this.catalog = options.catalog ?? NO_CATALOG;
     this.upgrade = options.upgrade;
+    this.tables = options.tables;
     this.origin = options.origin ?? 'configuration';
     this.wrapHandler = options.wrapHandler;
     this.lock = new PipelineLock({ log: (text) => seams.log.info(text), unfinished: () => this.#unfinished() });
@@ -369,6 +375,7 @@ export class RunningPipelines {
 
   async #publish(topic: Topic, events: readonly CloudEvent[]): Promise<void> {
     if (topic.storesJson) refuseLosses(events);
+    if (this.config.tables !== undefined) this.#requireKeys(topic.name, events);
     // A full topic in memory makes no room during a hold, and does not move.
     const counted = topic.canPrepare ? 1 : 0;
     this.publishing += counted;
@@ -380,6 +387,15 @@ export class RunningPipelines {
     } finally {
       this.publishing -= counted;
     }
+  }
+
+  #requireKeys(topic: string, events: readonly CloudEvent[]): void {
+    const keyless = events.find(({ partitionkey }) => partitionkey === undefined);
+    const table = keyless && topicsOfTables(this.config.tables, 'latest').get(topic);
+    if (table !== undefined)
+      throw new EventFormatError([
+        `partitionkey: expected a key, because table ${table} has a row for each key of topic ${topic}`,
+      ]);
   }
 
   async #publishAlone(topic: Topic, events: readonly CloudEvent[]): Promise<void> {

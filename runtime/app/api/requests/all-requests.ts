@@ -18,6 +18,7 @@ import { RUN_REQUESTS } from './run-requests.ts';
 import { RUN_SEARCH_REQUESTS } from './run-search.ts';
 import { RUN_WAKE_REQUESTS } from './run-wake.ts';
 import { SESSION_REQUESTS } from './session-requests.ts';
+import { TABLE_REQUESTS } from './table-requests.ts';
 import { withOtherPools } from './whole-app.ts';
 import { ZNODE_CHANGE_REQUESTS } from './znode-changes.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
@@ -31,6 +32,7 @@ export type CommandRequests = typeof REPLICA_REQUESTS &
   typeof LETTER_REQUESTS &
   typeof KEY_REQUESTS &
   typeof QUERY_REQUESTS &
+  typeof TABLE_REQUESTS &
   typeof RUN_REQUESTS &
   typeof RUN_SEARCH_REQUESTS &
   typeof RUN_CALL_REQUESTS &
@@ -50,6 +52,7 @@ export const COMMON_REQUESTS: readonly AdminRequestGroup<Runtime>[] = [
   LETTER_REQUESTS,
   KEY_REQUESTS,
   QUERY_REQUESTS,
+  TABLE_REQUESTS,
   RUN_REQUESTS,
   RUN_SEARCH_REQUESTS,
   RUN_CALL_REQUESTS,

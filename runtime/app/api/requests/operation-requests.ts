@@ -55,8 +55,9 @@ export const OPERATION_REQUESTS = onceStarted({
   ...BATCH_REQUESTS,
 });
 
-function operationRoute({ access, params: shape, inStop, run }: Operation<Params, unknown>): AdminHandler<Runtime> {
-  return answered(access, shape, async (params, context) => {
+function operationRoute(operation: Operation<Params, unknown>): AdminHandler<Runtime> {
+  const { access, params: shape, inStop, run, takesSql } = operation;
+  return answered(takesSql ? 'traffic' : access, shape, async (params, context) => {
     const { host, signal, onStored } = context;
     const [pipeline] = typeof params.pipeline === 'string' ? splitTableName(params.pipeline) : [];
     const topic = host.pipelines.config.pipelines.find(({ name }) => name === pipeline)?.topic ?? '';
@@ -83,7 +84,9 @@ function feedRoute(name: string, feed: Feed<Params, unknown>): AdminHandler<Runt
     for await (const { items: batches } of batchesOf(() => workers.follow(routeOf(name), feed, params), signal))
       yield* batches.flatMap((batch) => (batch.items.length === 0 ? batch : piecesWith(batch)));
   }
-  return streamed('read', feed.params, (params, context) => withHeartbeats(piecesOf(params, context)));
+  return streamed(feed.takesSql ? 'traffic' : 'read', feed.params, (params, context) =>
+    withHeartbeats(piecesOf(params, context)),
+  );
 }
 
 /** Another route to an operation, for callers that don't wait for the next process. A refusal is an error of the request. */

@@ -40,6 +40,9 @@ const CHECK_EVERY_MS = 10_000;
 /** Replicas that hang must not hold up `status`, or its caller would blame the main thread. */
 const ENSEMBLE_WITHIN_MS = 8000;
 
+/** The size of a large table comes with a later status. */
+const TABLES_WITHIN_MS = 1000;
+
 interface Uses {
   readonly ensemble: EnsemblePart;
   readonly role: RolePart;
@@ -94,6 +97,8 @@ export class HealthPart implements Part {
       processes.length === 0 ? own.groupSigns : processes.flatMap(({ report }) => report?.groupSigns ?? []);
     // Each process measures for its report.
     if (this.#uses.processes.all === null) await running?.statuses.measureWork();
+    const { tables } = this.#uses.pipelines;
+    if (tables?.status().tables !== undefined) await settlesWithin(tables.measure(), TABLES_WITHIN_MS);
     const { pipelines = [], topics = [], notices = [], ...rest } = running?.status() ?? {};
     const { plugins, invalidZnodes, lacksWorker } = await this.#askSlowFacts();
     const status = {
@@ -138,7 +143,9 @@ export class HealthPart implements Part {
   report(pipelines: Pipelines): PipelinesReport {
     this.#isWatched = true;
     const status = pipelines.status();
-    return { ...status, findings: this.#ownFindings(status) };
+    const { tables } = this.#uses.pipelines;
+    void tables?.measure();
+    return { ...status, ...tables?.status(), findings: this.#ownFindings(status) };
   }
 
   #ownFindings(pipelines: PipelinesStatus): readonly JudgedFinding[] {
@@ -213,7 +220,10 @@ export class HealthPart implements Part {
     return this.#slowFacts;
   }
 
-  #instantFacts(): Pick<HealthFacts, 'connection' | 'disk' | 'damaged' | 'awaitsWorker' | 'backup'> {
+  #instantFacts(): Pick<
+    HealthFacts,
+    'connection' | 'disk' | 'damaged' | 'awaitsWorker' | 'backup' | 'tables' | 'statements'
+  > {
     const { ensemble, role, eventLog, backup } = this.#uses;
     const damaged = eventLog.current?.damaged() ?? [];
     const disk = eventLog.current?.upkeep.disk?.status ?? eventLog.storeDisk();
@@ -223,6 +233,7 @@ export class HealthPart implements Part {
       ...(damaged.length > 0 && { damaged }),
       ...(role.awaitsWorker && role.hasWorkersData && { awaitsWorker: true }),
       ...(backup && { backup: backup.status }),
+      ...this.#uses.pipelines.tables?.status(),
     };
   }
 

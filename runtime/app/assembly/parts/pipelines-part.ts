@@ -7,6 +7,7 @@ import { pipelineSeams, type Seams } from '../../../events/shared/seams.ts';
 import type { BrokerLags } from '../../../events/topics.ts';
 import type { Config, RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import { AppTables } from '../../../tables/app-tables.ts';
 import type { LiveConfig } from '../../config/live/live-config.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import type { ContinuousBackup } from '../../data/continuous-backup/continuous-backup.ts';
@@ -41,6 +42,7 @@ export class PipelinesPart implements Part {
   catalog: PipelineCatalog | null = null;
   running: Pipelines | null = null;
   liveConfig: LiveConfig | null = null;
+  tables: AppTables | null = null;
   /** Present with `backup.acknowledge`. */
   readonly untilBackedUp: ((timeoutMs?: number) => Promise<void>) | undefined;
   readonly #context: PartContext;
@@ -61,6 +63,7 @@ export class PipelinesPart implements Part {
     // Before `ready`: after it, clients may use up the file descriptors.
     const live = role.runsPipelines ? await import('../../config/live/live-config.ts') : null;
     const pipelines = await this.#startPipelines(start);
+    this.tables?.start();
     if (live === null) return await this.#followWritePauses(pipelines);
     tellCommands(start.loaded, pipelines);
     const { flags = {}, env, cwd } = start.options;
@@ -134,7 +137,14 @@ export class PipelinesPart implements Part {
       import('../../../kit/bus/control.ts'),
     ]);
     const catalog = await this.#openCatalog(loaded);
+    const tables = new AppTables({
+      storeDirectory: storeDirectoryOf(config.ensemble),
+      restoredFrom: restoreOf(config.ensemble)?.firstOffset,
+      keepsOthers: role.hasWorkersData,
+    });
+    this.tables = tables;
     return await startPipelines({
+      tables,
       ...(role.runsPipelines && { localTopics: await this.#localTopics(config.ensemble) }),
       config,
       apps,
@@ -162,6 +172,7 @@ export class PipelinesPart implements Part {
       beforeReload: (wanted) => topics.places.check(wanted, 'reload'),
       beforeStart: async (pipelines) => {
         options.checkNeeds?.(pipelines.declared);
+        await tables.open(pipelines);
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
         this.#show(pipelines);
         apps.connect();

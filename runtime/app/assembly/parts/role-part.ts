@@ -81,6 +81,6 @@ export class RolePart implements Part {
   async #configOf(loaded: LoadedConfig): Promise<Config> {
     if (this.runsPipelines) return loaded.config;
     if (this.isStandIn) return await standInConfig(loaded);
-    return { ...loaded.config, propagator: null, topics: {}, pipelines: [] };
+    return { ...loaded.config, propagator: null, topics: {}, pipelines: [], tables: undefined };
   }
 }

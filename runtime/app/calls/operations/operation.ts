@@ -7,6 +7,7 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventLog } from '../../../events/topics.ts';
 import type { FeedBatch, FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import type { AppTables } from '../../../tables/app-tables.ts';
 import type { AbsentRuns } from '../../services/catalog/absent-runs.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import type { AllProcesses } from '../../services/processes/all-processes.ts';
@@ -16,6 +17,8 @@ import type { ZnodeHost } from './znode-host.ts';
 /** What operations run on: a runtime, or the pipelines of a test. */
 export interface OperationHost {
   readonly pipelines: Pipelines;
+  /** @internal */
+  readonly tables: AppTables;
   /** Present if other processes may share the pipelines. */
   readonly allProcesses?: AllProcesses | null;
   /** @internal Present if other processes may run pipelines that this one lacks. */
@@ -80,6 +83,8 @@ export interface Operation<Input, Result> {
   readonly returnsCopy?: boolean;
   /** It stands in for a pipeline's workers, so it never goes to one of them. */
   readonly needsNoWorker?: boolean;
+  /** It only reads, but its cost has no bound. So a read-only API refuses it. */
+  readonly takesSql?: boolean;
   /** A caller may repeat it until some work is done, as with a handle's `get` or `list`. A shutdown serves such callers. */
   readonly isPolled?: boolean;
   /**
@@ -93,6 +98,8 @@ export interface Operation<Input, Result> {
 /** An observable that changes nothing. A remote subscription continues with the next process. */
 export interface Feed<Input, Item> {
   readonly params: Fields;
+  /** As for an operation. */
+  readonly takesSql?: boolean;
   /** Names a subscription in the log. */
   subject(params: Input): string;
   /**
@@ -107,7 +114,7 @@ export interface Feed<Input, Item> {
   resume?(params: Input, last: Item): Input;
 }
 
-type ReadFlags = Pick<Operation<never, unknown>, 'returnsCopy' | 'needsNoWorker' | 'isPolled'>;
+type ReadFlags = Pick<Operation<never, unknown>, 'returnsCopy' | 'needsNoWorker' | 'isPolled' | 'takesSql'>;
 
 export function read<Shape extends Fields, Result>(
   params: Shape,

@@ -44,12 +44,14 @@ import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { filter, takeWhile } from '../../../kit/rxjs.ts';
+import type { SqlParameters } from '../../../kit/sql/requests.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import { listStates } from '../../../pipelines/base/state/list-states.ts';
 import { checkCall } from '../../../pipelines/call-options.ts';
 import type { RedriveOptions } from '../../../pipelines/event-path/dead-letters/redrive.ts';
 import type { MapIndex, PauseOptions } from '../../../pipelines/lifecycle/pauses.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
+import { callOf, liveRows, type QueryOptions, typedRows } from '../../../tables/calls.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import { boundsToSend, type HistoryOptions } from './history-options.ts';
 import { type ReadOptions, readTopic, selectionOf, type TopicCalls } from './read-topic.ts';
@@ -64,6 +66,7 @@ export interface RuntimeOperations
     | `peek${string}`
     | 'states$'
     | 'historyOf'
+    | `query${string}`
     | 'read'
     | 'reprocess'
     | 'backfill'
@@ -267,6 +270,66 @@ export abstract class Operations {
     const found: Value[] = [];
     for await (const { value } of pages) found.push(value as Value);
     return found;
+  }
+
+  /**
+   * Runs one `select` on the app's SQL tables, and resolves with its rows. It sees every write that had resolved when you called it, and
+   * waits while one of its tables is built. It also works as a tagged template, whose values are always parameters.
+   * @param params  a list for `?`, or an object for `:name`. A `Date`, an instant, a boolean and a `bigint` are converted, and a list is
+   *   JSON, for `json_each`
+   * @throws QueryError, with the code `QUERY_REFUSED`, for a wrong statement or parameter, an undeclared table, a result that is too
+   *   large, or a timeout; Error with the code `TABLE_STOPPED` if a table cannot follow its source
+   *
+   * @example
+   * import { defineTable } from 'threadkeeper/plugin';
+   * const shop = await testTopology({ tables: [defineTable('orders', { rows: 'latest', columns: { cups: 'integer' } })] });
+   * await shop.publish('orders', [{ type: 'order', partitionkey: 'o1', data: { cups: 2 } }]);
+   * await shop.query('select key, cups from orders where cups > ?', [1]); // → [{ key: 'o1', cups: 2 }]
+   * await shop.close();
+   */
+  query<Row = Record<string, unknown>>(
+    sql: string,
+    params?: SqlParameters,
+    options?: QueryOptions<Row>,
+  ): Promise<Row[]>;
+  /** The same, as a tagged template. */
+  query<Row = Record<string, unknown>>(sql: TemplateStringsArray, ...values: unknown[]): Promise<Row[]>;
+  async query<Row>(sql: string | TemplateStringsArray, ...rest: unknown[]): Promise<Row[]> {
+    const call = callOf<Row>('query', sql, rest);
+    return await typedRows(await this.perform('query', call.query), call);
+  }
+
+  /**
+   * Like `query`, but emits the rows, and again whenever they differ. It may skip a result, but never the last. Cold. Subscribers of one
+   * statement and parameters share its runs. One that asks for the present time also runs each second.
+   *
+   * It continues through a rebuild, a takeover, and an outage of a table's source or disk, and completes when the app stops.
+   * @throws QueryError for a wrong parameter. The other errors of `query` are the observable's
+   *
+   * @example
+   * import { defineTable } from 'threadkeeper/plugin';
+   * const shop = await testTopology({ tables: [defineTable('orders', { rows: 'latest', columns: { cups: 'integer' } })] });
+   * const seen = [];
+   * shop.query$('select count(*) n from orders').subscribe((rows) => seen.push(rows));
+   * await shop.publish('orders', [{ type: 'order', partitionkey: 'o1', data: { cups: 2 } }]);
+   * seen.at(-1); // → [{ n: 1 }]
+   * await shop.close();
+   */
+  query$<Row = Record<string, unknown>>(
+    sql: string,
+    params?: SqlParameters,
+    options?: QueryOptions<Row>,
+  ): Observable<Row[]>;
+  /** The same, as a tagged template. */
+  query$<Row = Record<string, unknown>>(sql: TemplateStringsArray, ...values: unknown[]): Observable<Row[]>;
+  query$<Row>(sql: string | TemplateStringsArray, ...rest: unknown[]): Observable<Row[]> {
+    const call = callOf<Row>('query$', sql, rest);
+    return this.followingRows(liveRows(this.observe('liveQuery', call.query), call));
+  }
+
+  /** @internal A plugin's app guards its subscribers. */
+  protected followingRows<Rows>(rows: Observable<Rows>): Observable<Rows> {
+    return rows;
   }
 
   /**

@@ -48,6 +48,7 @@ import {
 } from './operation.ts';
 import { count, eventInit, given, letterFilter, letterLimit, maybe, orderBy, place } from './param-fields.ts';
 import { PAGE_EVENTS_MAX } from './read-topic.ts';
+import { LIVE_QUERY, QUERY } from './sql-operations.ts';
 
 const pipeline = text();
 const key = text();
@@ -240,6 +241,8 @@ const operations = {
     },
     { isPolled: true },
   ),
+
+  query: QUERY,
 
   /** Where each partition ends now. */
   extentOf: read({ topic: text() }, async ({ topic }, host, signal) =>
@@ -447,6 +450,8 @@ const operations = {
 };
 
 const feeds = {
+  liveQuery: LIVE_QUERY,
+
   watchZnode: feed(
     { path },
     {

@@ -46,7 +46,7 @@ type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
 /** Beside `close`, these are only for `runsOf`. */
 type HiddenCall = 'close' | `peek${string}` | 'pauseAbsent' | 'removeRuns' | `commandRun${string}`;
 /** Every app has these, but a user's fake need not. */
-type OptionalCall = 'advanceTime' | 'historyOf' | 'backfill' | 'read';
+type OptionalCall = 'advanceTime' | 'historyOf' | 'backfill' | 'read' | 'query' | 'query$';
 
 // `core` cannot import these types, so it declares the interface without members.
 declare module '../../../../core/hooks/define.ts' {
@@ -174,6 +174,11 @@ class AppOfPlugin extends CoordinatedOperations {
   }
 
   /** Like `App.leader`. */
+  /** @internal */
+  protected override followingRows<Rows>(rows: Observable<Rows>): Observable<Rows> {
+    return this.#gate.guarded('a live query', rows);
+  }
+
   override leader(path: string): Observable<boolean> {
     const changes = super.leader(path);
     return this.#observable(`election ${path}`, () => changes, false);

@@ -114,7 +114,8 @@ export function sectionsOf(
       `configuration ${entry.number} was stored without ${places}, and the running configuration does not have it: apply a file that has it, or write it as \${NAME}`,
     );
   }
-  const { strict, znodes, plugins, propagator, topics, pipelines, schemas, limiters, timeline } = propertiesOf(value);
+  const { strict, znodes, plugins, propagator, topics, pipelines, schemas, tables, limiters, timeline } =
+    propertiesOf(value);
   return {
     strict,
     znodes,
@@ -123,6 +124,7 @@ export function sectionsOf(
     plugins: Array.isArray(plugins) ? plugins.map(pluginOf) : plugins,
     pipelines: Object.values(propertiesOf(pipelines)),
     schemas,
+    ...(tables !== undefined && { tables }),
     limiters,
     timeline,
   };

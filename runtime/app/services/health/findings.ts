@@ -5,6 +5,7 @@
 
 import { partText } from '../../../../core/events/disk/disk-text.ts';
 import type { Mismatch } from '../../../../core/events/plan/mismatches.ts';
+import { findingsOfTables } from '../../../../core/events/tables/status.ts';
 import {
   countText,
   type Finding,
@@ -60,6 +61,7 @@ export function judge(facts: HealthFacts): readonly JudgedFinding[] {
     ...leftBehind.map(ofMismatch),
     ...invalidZnodes.map((znode) => finding('invalid-znode', describeInvalid(znode))),
     ...ofGroups(facts),
+    ...(facts.tables === undefined ? [] : findingsOfTables(facts)),
   ]);
 }
 

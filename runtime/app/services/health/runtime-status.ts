@@ -1,6 +1,7 @@
 /** What `status` reports of a running process. */
 
 import type { Mismatch } from '../../../../core/events/plan/mismatches.ts';
+import type { StatementStatus, TableStatus } from '../../../../core/events/tables/status.ts';
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { InvalidZnode } from '../../../../core/hooks/znode-definition.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
@@ -54,6 +55,10 @@ export interface RuntimeStatus {
   readonly disk?: DiskStatus;
   /** The continuous backup. Absent without `ensemble.backup`. */
   readonly backup?: BackupStatus;
+  /** The SQL tables. Absent if there are none. */
+  readonly tables?: readonly TableStatus[];
+  /** The ten statements on those that have taken the most time. */
+  readonly statements?: readonly StatementStatus[];
   /** The health of plugins that report it. */
   readonly plugins: readonly PluginHealth[];
 }

@@ -1,9 +1,10 @@
 /**
- * An erase in all processes (E360). The process that was called leads it, under a lock, in three calls to each:
+ * An erase in all processes (E360). The process that was called leads it, under a lock, in four calls to each:
  *
  *     forget   closes its gates, and commits the tombstones of its partitions
  *     sweep    does so again, for events that the others have forwarded to it meanwhile
  *     finish   drops unread events, opens the gates, purges its stores, and names the partitions that it has had all along
+ *     eraseRows  makes its SQL tables follow, now that the leader has hidden the keys' records
  *
  * Nobody finishes before all have forgotten. Otherwise a task in one process could bring a key back in another, and a store would be
  * purged before it has all tombstones. If a partition or a process came or went meanwhile, the round is repeated.
@@ -68,6 +69,7 @@ export class SharedErase {
   readonly responses = {
     forget: (round: Round, signal: AbortSignal) => this.#forget(round, signal),
     sweep: (round: Pick<Round, 'id'>) => this.#resume(round),
+    eraseRows: () => this.#host.pipelines.maintenance.eraseFromTables().then(() => null),
     finish: (round: Pick<Round, 'id'>) => this.#resume(round),
   };
   readonly #host: PipelinesHost;
@@ -156,6 +158,11 @@ export class SharedErase {
           replies = await Promise.all(replies.map((one) => (one.type === 'value' ? call(one.process, next, {}) : one)));
         }
         if (signal.aborted) throw unfinished(problemsIn(replies));
+        const isDone = (one: Reply<Part>): boolean => one.type === 'value' && one.value !== null;
+        const followed = await Promise.all(
+          replies.map((one) => (isDone(one) ? call(one.process, 'eraseRows', {}) : one)),
+        );
+        replies = replies.map((one, at) => (followed[at]?.type === 'value' ? one : (followed[at] ?? one)));
         const now = await calls.list(signal);
         return { replies, newcomers: now.filter((one) => !asked.some(({ publicKey }) => publicKey === one.publicKey)) };
       } finally {

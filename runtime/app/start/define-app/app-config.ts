@@ -8,6 +8,7 @@ import { isRecord } from '../../../../core/events/envelope/envelope.ts';
 import type { PipelineOutline } from '../../../../core/events/plan/outline.ts';
 import type { Plugin } from '../../../../core/hooks/define.ts';
 import type { StepKind } from '../../../../core/hooks/plugin-hooks.ts';
+import { sectionOfTables, type TableDefinition } from '../../../../core/hooks/table-definition.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { replicasIn } from '../../../ensemble/replicas.ts';
@@ -41,6 +42,7 @@ export interface AppHandler {
 export interface AppParts {
   readonly handlers: readonly AppHandler[];
   readonly plugins: readonly (readonly [plugin: Plugin, options?: unknown])[];
+  readonly tables?: readonly TableDefinition[] | undefined;
 }
 
 /** @param given  the option `plugins` @throws TypeError */
@@ -79,7 +81,7 @@ export async function readHandler(
  * What is malformed stays as it is, for the usual checks.
  * @param plain  the configuration without the app
  */
-export function adjustFor({ handlers, plugins }: AppParts, plain: LoadedConfig): Adjust {
+export function adjustFor({ handlers, plugins, tables = [] }: AppParts, plain: LoadedConfig): Adjust {
   const defaults = ensembleDefaults(plain);
   return (content) => {
     const { propagator = 'log', ensemble = {}, pipelines = [], ...others } = propertiesOf(content);
@@ -92,6 +94,7 @@ export function adjustFor({ handlers, plugins }: AppParts, plain: LoadedConfig):
       propagator,
       ensemble: { ...ensemble, ...missingIn(ensemble, defaults) },
       pipelines: isProducer ? [] : withHandlers(own, handlers).map(withIdleThreads),
+      ...(tables.length > 0 && { tables: { ...propertiesOf(others.tables), ...sectionOfTables(tables, 'defineApp') } }),
       ...(plugins.length > 0 && { plugins: withPlugins(others.plugins ?? [], plugins) }),
     };
     return withDefinitions(adjusted, definitionsAmong(handlers), plain.file ?? undefined);

@@ -7,6 +7,7 @@ import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
+import { sectionOfTables } from '../../../../core/hooks/table-definition.ts';
 import {
   type EventInitOf,
   type EventOf,
@@ -99,6 +100,7 @@ export function defineApp(
       `defineApp: handlers[${wrong}]: expected a file, or what defineHandler or defineWorkflow returns, found ${found}`,
     );
   }
+  if (options.tables !== undefined) sectionOfTables(options.tables, 'defineApp');
   const definition = { options, number: ++apps().evaluations, evaluatedMs: wallMs() };
   // A handler thread would only repeat the main thread's warnings.
   if (phases.handlerFile === null) for (const text of lostThreadWarnings(options)) logOf(definition)('warn', text);

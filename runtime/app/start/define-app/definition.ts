@@ -2,6 +2,7 @@
 
 import { setEnvironmentData, threadId } from 'node:worker_threads';
 import type { ConfiguredPlugin, Plugin } from '../../../../core/hooks/define.ts';
+import type { TableDefinition } from '../../../../core/hooks/table-definition.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import type { ConnectRuntimeOptions, RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
@@ -21,6 +22,11 @@ export interface AppOptions extends JoinOptions {
    * `AsyncLocalStorage`, so put what it needs into the event.
    */
   readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
+  /**
+   * SQL tables from `defineTable`, for `query` and `query$`. They join the rc file's `tables`, and replace an entry with their name.
+   * Give each process of the app the same ones. Default: none.
+   */
+  readonly tables?: readonly TableDefinition[] | undefined;
   /**
    * Plugins with hooks or steps, as objects. They are loaded after those of the rc file, whose pipelines can use their steps by name. To
    * give one options, write `[plugin, options]`, or list `["its name", options]` in the rc file's `plugins`.

@@ -15,8 +15,10 @@ export function compareApps(
   const { options, number } = next.definition;
   const isNewer = number >= latest.number;
   if (!hasPipelines(inForce)) {
-    const isEdit = isNewer && !isProduction() && latest === inForce.definition;
-    return { takesOver: hasPipelines(next) || isEdit, lost: [] };
+    // A second call that says nothing of tables only makes calls.
+    const losesTables = hasTables(inForce) && !hasTables(next) && options.tables === undefined;
+    const isEdit = isNewer && !isProduction() && latest === inForce.definition && !losesTables;
+    return { takesOver: hasPipelines(next) || (hasTables(next) && !hasTables(inForce)) || isEdit, lost: [] };
   }
   const isEmptied = options.handlers?.length === 0 && options.pipelines !== false && !isProduction();
   if (!hasPipelines(next) && !isEmptied) return { takesOver: false, lost: [] };
@@ -32,5 +34,10 @@ export function missingIn(app: Start, other: Start): readonly string[] {
 }
 
 export function outlineOf({ loaded }: Start): string {
-  return JSON.stringify(loaded.config.pipelines.map(({ name, topic }) => [name, topic]));
+  const { pipelines, tables = {} } = loaded.config;
+  return JSON.stringify([pipelines.map(({ name, topic }) => [name, topic]), Object.keys(tables)]);
+}
+
+function hasTables({ loaded }: Start): boolean {
+  return loaded.config.tables !== undefined;
 }

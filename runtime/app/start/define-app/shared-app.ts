@@ -479,7 +479,7 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
     return options.onReady?.(ready);
   };
   const plugins = readPlugins(options.plugins);
-  const adjust = adjustFor({ handlers, plugins }, plain);
+  const adjust = adjustFor({ handlers, plugins, tables: options.tables }, plain);
   const { loaded, start } = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
   const warnings = [...loaded.warnings, ...otherPoolWarnings(written, handlers, plain)];
   const threadModule = wantsOwnThread(options)

@@ -6,6 +6,7 @@ import { type AppOptions, runsPipelines } from './definition.ts';
 
 const KNOWN = Object.keys({
   handlers: true,
+  tables: true,
   plugins: true,
   config: true,
   log: true,

@@ -48,7 +48,10 @@ export async function configOfApp(options: AppOptions): Promise<LoadedConfig> {
   const load = loadOptionsOf(options);
   const { loaded: plain } = await inspectConfig(load);
   const handlers = await Promise.all((options.handlers ?? []).map((one) => readHandler(one, plain.directory)));
-  return await loadUsable({ ...load, adjust: adjustFor({ handlers, plugins: readPlugins(options.plugins) }, plain) });
+  return await loadUsable({
+    ...load,
+    adjust: adjustFor({ handlers, plugins: readPlugins(options.plugins), tables: options.tables }, plain),
+  });
 }
 
 /** @throws NotRunningError or RuntimeConnectionError if no worker can be reached */

@@ -223,6 +223,17 @@ type Type = 'counter' | 'gauge';
 /** One family per row, with one sample per item. An item whose value is null has none. */
 type Table<Item> = readonly (readonly [type: Type, name: string, help: string, value: (item: Item) => number | null])[];
 
+const SQL_TABLES: Table<NonNullable<RuntimeReport['tables']>[number]> = [
+  ['gauge', 'table_rows', 'Rows of the SQL table', ({ rows }) => rows],
+  ['gauge', 'table_bytes', 'Size of the SQL table, with its indexes and summaries', ({ bytes }) => bytes],
+  ['gauge', 'table_lag', 'Offsets or changed keys that the SQL table has yet to read', ({ lag }) => lag],
+];
+
+const STATEMENTS: Table<NonNullable<RuntimeReport['statements']>[number]> = [
+  ['counter', 'statement_runs_total', 'Runs of one of the ten dearest SQL statements', ({ runs }) => runs],
+  ['counter', 'statement_seconds_total', 'Time of those runs', ({ totalMs }) => totalMs / MS_PER_SECOND],
+];
+
 const REPLICAS: Table<RuntimeReport['replicas'][number]> = [
   ['gauge', 'replica_up', 'Whether the replica has a thread', ({ isAlive }) => (isAlive ? 1 : 0)],
   ['counter', 'replica_restarts_total', 'Threads started to replace one that ended', ({ restarts }) => restarts],
@@ -421,6 +432,8 @@ function* runtimeFamilies({
   pipelines,
   topics,
   attempts,
+  tables,
+  statements = [],
   findings = [],
   ageMs,
 }: LatestReport): Generator<Family, void, undefined> {
@@ -431,6 +444,10 @@ function* runtimeFamilies({
   );
   yield* findingFamilies(findings);
   yield* familiesOf(REPLICAS, replicas, ({ id }) => ({ replica: String(id) }));
+  if (tables !== undefined) {
+    yield* familiesOf(SQL_TABLES, tables, ({ name }) => ({ table: name }));
+    yield* familiesOf(STATEMENTS, statements, ({ sql }) => ({ statement: sql }));
+  }
   yield* familiesOf(PIPELINES, pipelines, ({ name, topic }) => ({ pipeline: name, topic }));
   const merges = pipelines.flatMap(({ name, topic, signs }) => (signs?.merge ? { ...signs.merge, name, topic } : []));
   if (merges.length > 0) yield* familiesOf(MERGES, merges, ({ name, topic }) => ({ pipeline: name, topic }));

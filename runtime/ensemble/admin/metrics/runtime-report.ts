@@ -81,6 +81,9 @@ export interface RuntimeReport {
   /** Absent without `ensemble.backup`. */
   readonly backup?: BackupStatus;
   readonly attempts?: AttemptsReport | undefined;
+  /** The SQL tables, and the dearest statements on them. */
+  readonly tables?: readonly ({ readonly name: string } & Readonly<Record<'rows' | 'bytes' | 'lag', number>>)[];
+  readonly statements?: readonly { readonly sql: string; readonly runs: number; readonly totalMs: number }[];
   readonly findings?: readonly JudgedFinding[];
 }
 
@@ -179,7 +182,16 @@ export interface MergeReport extends WaitingWork {
 /** The pipelines' part of the report. Empty while no pipeline runs. */
 export type PipelinesReport = Pick<
   RuntimeReport,
-  'pipelines' | 'topics' | 'brokerLags' | 'eventLog' | 'storeDisk' | 'backup' | 'attempts' | 'findings'
+  | 'pipelines'
+  | 'topics'
+  | 'brokerLags'
+  | 'eventLog'
+  | 'storeDisk'
+  | 'backup'
+  | 'attempts'
+  | 'findings'
+  | 'tables'
+  | 'statements'
 >;
 
 export const NO_PIPELINES: PipelinesReport = Object.freeze({ pipelines: [], topics: [] });

@@ -1,7 +1,8 @@
 /** Reads a topic's partitions without a group, a piece at a time. Its guarantees are in core/hooks/topic-access.ts. */
 
-import type { TopicBounds } from '../../../../core/hooks/merge-access.ts';
+import type { StoredBatches, TopicBounds } from '../../../../core/hooks/merge-access.ts';
 import type { TopicReader } from '../../../../core/hooks/topic-access.ts';
+import { lossAdvice } from '../../shared/loss-advice.ts';
 import { decodedBytes, type LoggedEvent, PIECE_BYTES_MAX, readEvents } from '../batches.ts';
 import { countEvents } from '../event-count.ts';
 import { offsetAtPlace } from '../groups/place.ts';
@@ -32,11 +33,20 @@ export function topicBounds(topic: TopicLog): TopicBounds {
     startOf: (partition) => topic.partition(partition).latestStart(),
     countFrom: async (partition, offset) =>
       (await countEvents(topic.partition(partition), offset, { bytes: COUNTED_BYTES })).events,
+    batchesAt: (partition, from, bytesMax) => batchesAt(topic.partition(partition), from, bytesMax),
     watch(listener, signal) {
       for (const partition of topic.partitions)
         signal.addEventListener('abort', partition.watchToRead(listener), { once: true });
     },
   };
+}
+
+async function batchesAt(partition: Partition, from: number, bytesMax: number): Promise<StoredBatches> {
+  if (from >= ((await partition.visibleEnd()) ?? Infinity)) return { bytes: Buffer.alloc(0), aborted: [], next: from };
+  const reply = await partition.read(from, bytesMax);
+  if (reply === null) throw new Error(`topic ${partition.topic} was closed while it was read`);
+  if (reply.problem === null || reply.isAccepted === true) return reply;
+  throw new Error(`${nameOf(partition)} cannot be read: ${reply.problem}: ${lossAdvice(partition.topic)}`);
 }
 
 /** Like `TopicReader.read`, but converts each record with `decode`. `isAccepted`: the only problem is an accepted loss. */

@@ -16,6 +16,7 @@ import {
   type EventRetryPolicy,
   POISON_POLICIES,
 } from '../../../../core/events/scheduling/poison.ts';
+import type { TableSettings } from '../../../../core/events/tables/settings.ts';
 import type { HandlerDefaults } from '../../../../core/hooks/handler-defaults.ts';
 import {
   checked,
@@ -222,6 +223,8 @@ export interface Config {
   readonly topics: Readonly<Record<string, TopicConfig>>;
   readonly pipelines: readonly PipelineConfig[];
   readonly schemas: Readonly<Record<string, TopicSchemaConfig>>;
+  /** The SQL tables. Absent if there are none. */
+  readonly tables?: Readonly<Record<string, TableSettings>> | undefined;
 }
 
 interface ClientPort {

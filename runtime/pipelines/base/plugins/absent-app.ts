@@ -21,8 +21,8 @@ const RESULTS = {
 const METHODS: Readonly<Record<keyof typeof RESULTS, string>> = {
   promise: `publish request status statusOf deadLetters pause resume redrive cancel catchUp stateOf countStates setState timeline
     historyOf erase reprocess advanceTime get set lock consumer client peek peekUntil peekRuns peekRunCounts peekAbsent peekAbsentKey pauseAbsent
-    commandRun commandRuns removeRuns backfill`,
-  observable: 'events consume stateOf$ states$ stream watch leader members peek$ peekChanges$',
+    commandRun commandRuns removeRuns backfill query`,
+  observable: 'events consume stateOf$ states$ query$ stream watch leader members peek$ peekChanges$',
   list: 'states tasks entries read',
   response: 'streamResponse',
   route: 'page',

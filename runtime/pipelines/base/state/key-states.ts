@@ -116,6 +116,7 @@ export class KeyStates {
   readonly #awaited = new Map<string, number>();
   /** All that follow the commits, each with what it gets after a load. */
   readonly #commitObservers = new Map<Observer<unknown>, unknown>();
+  readonly #recordObservers = new Set<Observer<unknown>>();
   readonly #comparers = new Set<Comparer>();
   readonly #selected = new SelectedStates({
     read: (use) => this.#readIfReady(use),
@@ -284,6 +285,15 @@ export class KeyStates {
     return this.#shared(selection, changes, onPosition);
   }
 
+  /** @internal Emits each record of a later commit just before it applies, and null when any key may have changed. It ends like `stateOf$`. */
+  records$(): Observable<StoreRecord | null> {
+    const add = (observer: Observer<unknown>) => {
+      this.#recordObservers.add(observer);
+      return () => this.#recordObservers.delete(observer);
+    };
+    return this.#fromCommits(add, null) as Observable<StoreRecord | null>;
+  }
+
   #shared<Change>(subject: unknown, changes: Observable<unknown>, onPosition?: OnPosition): Observable<Change> {
     const shared = this.#comparisons.observe(subject, changes, onPosition);
     return new Observable((observer) => {
@@ -319,6 +329,7 @@ export class KeyStates {
       const key = this.#keyOf(record);
       if (key === null) return;
       this.#selected.onApplying(key);
+      for (const observer of this.#recordObservers) observer.next(record);
       for (const comparer of this.#comparers) this.#compare(comparer, key);
     };
     this.#store.onApplying = this.#commitObservers.size === 0 ? null : onApplying;

@@ -2,7 +2,8 @@
  * One erase of keys, from the pipelines to the files.
  *
  *     save the intent ─▶ close the gates ─▶ each sink ends the keys' events, and deletes their records
- *       ─▶ save where the topics end ─▶ open the gates ─▶ purge the stores ─▶ rewrite the topics below those ends ─▶ remove the intent
+ *       ─▶ save where the topics end ─▶ open the gates ─▶ purge the stores ─▶ rewrite the topics below those ends
+ *       ─▶ the SQL tables follow ─▶ remove the intent
  *
  * While the gates are closed, no pipeline writes anything for the keys. So everything below the ends is old, and everything after them
  * comes from later events. After a crash, the erase starts over if the ends were not saved, and otherwise continues with them.
@@ -34,6 +35,7 @@ import { tableLeadsIn } from '../../../../core/events/state/kept-values.ts';
 import { eventOfStateKey } from '../../../../core/events/state/state-keys.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
+import { topicsOfTables } from '../../../../core/events/tables/settings.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
 import { replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -50,6 +52,7 @@ import type { Topic } from '../../base/topics/topic.ts';
 import type { CatalogAccess } from '../../lifecycle/catalog-access.ts';
 import type { PipelineServices } from '../../lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../lifecycle/pipeline.ts';
+import type { TableAccess } from '../../lifecycle/table-access.ts';
 import type { Sink } from '../../sink/sink.ts';
 import { eraseEmptied, leftUnderKeys } from './erase-other-keys.ts';
 
@@ -103,6 +106,7 @@ export interface ErasureOptions {
     PipelineServices,
     'topics' | 'rounds' | 'keyStates' | 'znodes' | 'openTopic' | 'otherPools' | 'merges' | 'seams' | 'closing'
   >;
+  readonly tables?: TableAccess | undefined;
   readonly discardLetters: (pipeline: string, keys: KeySelection) => Promise<unknown>;
 }
 
@@ -126,7 +130,8 @@ export async function intentOf(
   const names = await local.names();
   const selected = checkKeys(keys);
   const storedNames = chosen.map(({ storedName }) => storedName);
-  const topics = named ?? outputsOf(storedNames, names, place);
+  const ofTables = pipelines === undefined ? [...topicsOfTables(config.tables).keys()] : [];
+  const topics = named ?? outputsOf(storedNames, { local: names, ofTables }, place);
   for (const topic of topics) {
     if (!names.includes(topic) && services.topics.get(topic) === undefined)
       throw new RangeError(`there is no topic ${topic}`);
@@ -143,10 +148,10 @@ export async function intentOf(
   return { ...selected, pipelines: storedNames, topics, ends: null };
 }
 
-/** @param local  the names of the local topics @throws RangeError if the caller has to name the topics */
+/** @param names  of the local topics, and of those that it covers for SQL tables @throws RangeError if the caller has to name the topics */
 function outputsOf(
   storedNames: readonly string[],
-  local: readonly string[],
+  { local, ofTables }: Record<'local' | 'ofTables', readonly string[]>,
   { checked, config, services }: Omit<ErasureOptions, 'intent'>,
 ): readonly string[] {
   const all = checked.map((one) => one.config);
@@ -157,7 +162,7 @@ function outputsOf(
     if (services.topics.get(topic)?.propagator.external !== undefined && isCompacted(topic, config)) return 'compacted';
     return local.includes(topic) ? 'local' : null;
   };
-  return outputsToErase({ all, chosen, placeOf });
+  return outputsToErase({ all, chosen, placeOf, ofTables });
 }
 
 function isCompacted(topic: string, { topics, pipelines }: Config): boolean {
@@ -233,6 +238,11 @@ export class Erasure {
     if (this.#isLeader) await this.#wait(this.#discardExternalLetters());
     await this.#wait(eraseEmptied(this.#covered(), this.#options));
     const result = await this.#eraseTopics(ends, 'erase');
+    const erased = {
+      keys: { keys: intent.keys, ...(intent.prefix && { prefix: intent.prefix }) },
+      ends: new Map(ends),
+    };
+    if (this.#options.role === undefined) await this.#wait(Promise.resolve(this.#options.tables?.erase(erased)));
     const copies = await local.copiesLeft(services.closing);
     local.writeIntent(null);
     const records = result.topics.reduce((sum, topic) => sum + topic.records, 0);

@@ -9,6 +9,8 @@ import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
 import { type IsCounted, withoutCounted } from '../../../../core/events/results/set-aside.ts';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
+import { topicsOfTables } from '../../../../core/events/tables/settings.ts';
+import { COMPACTED_GROWTH } from '../../../../core/events/tables/topic-position.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
@@ -156,14 +158,27 @@ export class Maintenance {
 
   /** For a topic of the event log. See state-moves.ts. */
   async withStateMoves(growth: TopicGrowth, grow: (movers: StateMovers) => Promise<void>): Promise<void> {
+    await this.#checkGrowth(growth);
     const { withStateMoves } = await import('./state-moves.ts');
     await withStateMoves(this.#running, growth, NO_OTHERS, grow);
   }
 
   /** For a topic at a broker. @throws RangeError with the reason for a refusal */
   async grow(growth: TopicGrowth, readers: Readers): Promise<void> {
+    await this.#checkGrowth(growth);
     const { growExternalTopic } = await import('./grow.ts');
     await growExternalTopic(this.#running, growth, { readers, others: this.#options.others ?? NO_OTHERS });
+  }
+
+  /** @throws RangeError */
+  async #checkGrowth({ topic, partitions }: TopicGrowth): Promise<void> {
+    const table = topicsOfTables(this.#running.config.tables, 'latest').get(topic);
+    const { rewind, partitionCount } = this.#running.services.topics.get(topic)?.propagator ?? {};
+    if (table === undefined || partitions === partitionCount?.()) return;
+    if (((await rewind?.cleanup?.())?.policy ?? 'delete') !== 'delete')
+      throw new RangeError(
+        `topic ${topic} cannot grow: it is compacted, table ${table} reads it, and ${COMPACTED_GROWTH}`,
+      );
   }
 
   /** An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
@@ -398,6 +413,11 @@ export class Maintenance {
     });
   }
 
+  /** The last step of an erase by several processes. Until all have finished, a broker's topic may still show the keys. */
+  async eraseFromTables(): Promise<void> {
+    await this.#running.tables?.erase({ keys: { keys: [] }, ends: new Map() });
+  }
+
   #erasePlace(local: LocalTopics) {
     const discardLetters = async (pipeline: string, erased: KeyMatcher): Promise<void> => {
       const { incomplete } = await this.#redrive({ pipeline, discards: true }, { erased });
@@ -412,6 +432,7 @@ export class Maintenance {
       running,
       services,
       discardLetters,
+      tables: this.#running.tables,
     };
   }
 

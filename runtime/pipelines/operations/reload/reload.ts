@@ -105,6 +105,7 @@ export class Reload {
     const both = { running: appliedConfig(config, old), wanted: appliedConfig(wanted, checked) };
     const todo = plan({ ...both, changeable: changeableOf(checked), edited, partitionCountOf });
     if (todo.refusals.length > 0) throw new ConfigError(todo.refusals.map((refusal) => this.#problem(refusal)));
+    await this.#running.tables?.check(wanted, origin);
     await this.#openSchemas(false);
     const info = { pipelines: checked.pipelines.map(({ config: { name } }) => name) };
     await loader.hooks.run('init', info);
@@ -241,6 +242,7 @@ export class Reload {
         replacement.cleanUp(),
       );
     }
+    await this.#attempt('changing the SQL tables', async () => await this.#running.tables?.follow());
     const wanted = new Set([
       ...checked.topics.map(({ name }) => name),
       ...(services.otherPools?.topics ?? []),
