@@ -3,8 +3,8 @@
  *
  *     { "use": "log", "options": { "partitions": 8, "retentionMs": 604800000, "compression": "gzip" } }
  *
- * Defaults apply to new topics. If you omit a topic option, an existing topic keeps its value. [The reference](events.md#topics) explains partitions
- * and retention.
+ * If you remove `fsync`, or an option that deletes or drops events, its default applies again. For any other topic option, an existing topic
+ * keeps its value. [The reference](events.md#topics) explains partitions and retention.
  */
 
 import {
@@ -34,7 +34,7 @@ const options = fields({
   /** How partitions are assigned to replicas: by a hash `ring` (default), or by partition `modulo` replicas. */
   placement: setting(oneOf(['ring', 'modulo'])),
   /** Sync to disk before acknowledging (default). If false, a machine crash may lose acknowledged events. */
-  fsync: setting(flag()),
+  fsync: flag(true),
   /** Delete events older than this. `null`: no limit (default). */
   retentionMs: setting(optional(number(count))),
   /** Delete a partition's oldest events as long as this many bytes remain. `null`: no limit (default). */

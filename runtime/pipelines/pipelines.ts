@@ -74,6 +74,8 @@ import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts
 import { InputsTopic } from './streams/inputs/inputs-topic.ts';
 
 interface PipelinesOptions extends RunningOptions, MaintenanceOptions {
+  /** Called once the configuration is accepted, before its topics open. Default: does nothing. */
+  readonly beforeOpen?: (checked: CheckedConfig) => Promise<void>;
   /** Called when everything is ready, right before events flow. Default: does nothing. */
   readonly beforeStart?: (pipelines: Pipelines) => void | Promise<void>;
   /** The plugins' apps. The caller connects them in `beforeStart`, and starts them once it takes calls. */
@@ -101,6 +103,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   await options.tables?.check(config, origin);
   const admission = admitted(await catalog.check(config, 'start'), origin);
   await options.upgrade?.({ config, checked, origin, hooks: loader.hooks });
+  await options.beforeOpen?.(checked);
   const pipelines = new Pipelines({ ...options, config }, seams, loader);
   try {
     await pipelines.open(checked, admission);
@@ -155,6 +158,11 @@ export class Pipelines {
   get lastingPlugins(): readonly PluginSource[] {
     const { loader } = this.#running;
     return [...loader.plugins].flatMap(([name, { source }]) => (loader.isLasting(name) ? source : []));
+  }
+
+  /** @internal The running configuration, with its plugins loaded. */
+  get checked(): CheckedConfig {
+    return this.#running.checked;
   }
 
   /** @internal The running pipelines, with what their plugins declare. */

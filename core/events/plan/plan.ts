@@ -18,6 +18,7 @@ import {
 } from './config-shape.ts';
 import { differences, isPlain, isSame } from './differences.ts';
 import { definedSteps, isMergedDefinition } from './outline.ts';
+import { onlyDropsLimits } from './topic-limits.ts';
 
 export type PlanStep =
   | { readonly type: 'set-strict'; readonly strict: boolean }
@@ -237,7 +238,7 @@ function topicRefusal(topic: string, { old, propagator, purpose, count, changeab
     const expected = `${String(isLog ? (count ?? had) : had)}, because a reload cannot change it: ${fix}`;
     return { key: `${key}.options.partitions`, expected, found: String(wants) };
   }
-  if (changeable.has(propagator.use)) return null;
+  if (changeable.has(propagator.use) || onlyDropsLimits(old, propagator)) return null;
   const expected = `the present options, because ${propagator.use} accepts new ones only at a restart`;
   const found = differences(old.options, propagator.options, 'options').join(', ');
   return { key: `${key}.options`, expected, found };

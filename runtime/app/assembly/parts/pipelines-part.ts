@@ -80,10 +80,14 @@ export class PipelinesPart implements Part {
         tellCommands(start.loaded, pipelines);
         processes.membership?.update();
         await topics.places.follow(pipelines);
+        await this.catalog?.followLimits(pipelines.config, pipelines.checked, 'reload');
       },
       signal: this.#context.signal,
     });
-    processes.membership?.share({ pipelines, liveConfig: this.liveConfig });
+    if (processes.membership === null) return;
+    // Only now is it known whether a file that has run before is a rollback.
+    await this.catalog?.followLimits(pipelines.config, pipelines.checked, 'start');
+    processes.membership.share({ pipelines, liveConfig: this.liveConfig });
   }
 
   /** A stand-in has its workers' topics open, but no worker can call it. */
@@ -170,6 +174,7 @@ export class PipelinesPart implements Part {
       restoredBackup: this.#uses.backup?.restored,
       restore: restoreOf(role.config.ensemble),
       beforeReload: (wanted) => topics.places.check(wanted, 'reload'),
+      beforeOpen: (checked) => catalog.followLimits(config, checked, 'start'),
       beforeStart: async (pipelines) => {
         options.checkNeeds?.(pipelines.declared);
         await tables.open(pipelines);

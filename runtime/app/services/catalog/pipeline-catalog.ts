@@ -43,6 +43,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
+import type { CheckedConfig } from '../../../pipelines/base/config/check-pipelines.ts';
 import { type Config, withStoredNames } from '../../../pipelines/base/config/pipeline-config.ts';
 import {
   ADMITTED,
@@ -75,6 +76,7 @@ import {
 } from './merging.ts';
 import { oldKeepNamesOf } from './old-keep-names.ts';
 import { readPartitionCounts } from './partition-counts.ts';
+import { followLimits } from './recorded-limits.ts';
 import { RenamedTopics } from './renamed-topics.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
 import { UnreadOnKafka } from './unread-on-kafka.ts';
@@ -261,6 +263,14 @@ export class PipelineCatalog implements CatalogAccess {
   dataOf(config: Config, signal: AbortSignal): StoredData {
     const { znodes, seams } = this.#options;
     return { znodes: new EventZnodes(znodes, seams, signal), topics: () => this.#topics(config, signal), seams };
+  }
+
+  /** Takes away the limits of topics that this configuration no longer has. Call it before its topics open, or after a reload. */
+  async followLimits(config: Config, checked: CheckedConfig, occasion: 'start' | 'reload'): Promise<void> {
+    if (await this.isExempt(config)) return;
+    // A machine that returns with an old file follows the others a moment later.
+    if (occasion === 'start' && !this.#options.isApp && (await this.#hasRunBefore())) return;
+    await followLimits(checked, this.dataOf(config, this.#options.signal));
   }
 
   async storedCopy({ topic, storedName, propagator }: Config['pipelines'][number]) {

@@ -1,5 +1,5 @@
 /**
- * Reads and deletes topics that no pipeline has open, in the event log and on Kafka. It joins no group, and only `createOnKafka` creates one.
+ * Reads, changes and deletes topics that no pipeline has open, in the event log and on Kafka. It joins no group, and only `createOnKafka` creates one.
  *
  * Kafka is reached only with options from a configuration. The catalog has none, because a znode must not decide where a password goes.
  */
@@ -8,8 +8,10 @@ import type { Admin } from '@platformatic/kafka';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { TopicPlace } from '../../../../core/events/plan/catalog.ts';
+import type { Limits } from '../../../../core/events/plan/topic-limits.ts';
 import type { TopicEnds } from '../../../../core/events/task-requests/forgotten.ts';
-import { GROUPS_PATH, groupPath, groupRootPath, TOPICS_PATH } from '../../../../core/events/topics/names.ts';
+import { GROUPS_PATH, groupPath, groupRootPath, TOPICS_PATH, topicPath } from '../../../../core/events/topics/names.ts';
+import { isBeingDeleted, parseSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { FollowedPiece } from '../../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
@@ -24,6 +26,10 @@ import { mainThreadLoader } from '../../../pipelines/base/plugins/plugin-loader.
 
 const EARLIEST = -2n;
 const LATEST = -1n;
+const TOPIC_RESOURCE = 2;
+/** The source of a config that is set for the topic itself. */
+const TOPIC_CONFIG = 1;
+const SET_CONFIG = 0;
 
 export interface StoredTopic {
   readonly partitions: number;
@@ -83,6 +89,22 @@ export class StoredTopics {
     const log = place.propagator === 'log' ? await this.#options.eventLog?.() : undefined;
     if (log === undefined) await this.use(place, (topic) => topic.delete());
     else if ((await this.znodes.children(TOPICS_PATH)).includes(place.topic)) await log.deleteTopic(place.topic);
+  }
+
+  /**
+   * @param changesTo  gets the topic's own settings, by its propagator's names
+   * @returns what it has changed: nothing if the topic does not exist, or no propagator leads there
+   */
+  async changeLimits({ topic, propagator }: TopicPlace, changesTo: (own: Limits) => Limits): Promise<Limits> {
+    if (propagator === 'kafka')
+      return (await this.#askKafka(topic, (admin, name) => changeConfigs(admin, name, changesTo))) ?? {};
+    // From its znode, because an open topic would begin to apply the old limits.
+    const [{ eventLog }, path] = [this.#options, topicPath(topic)];
+    const data = (await this.znodes.read(path))?.data ?? new Uint8Array();
+    if (eventLog === null || data.length === 0 || isBeingDeleted(path, data)) return {};
+    const changes = changesTo({ ...parseSettings(path, data) });
+    if (Object.keys(changes).length > 0) await (await eventLog()).openTopic(topic, changes);
+    return changes;
   }
 
   async #inLog<Result>(name: string, log: EventLog, act: (topic: StoredTopic) => Promise<Result>) {
@@ -237,6 +259,19 @@ export class StoredTopics {
       await admin.close();
     }
   }
+}
+
+async function changeConfigs(admin: Admin, name: string, changesTo: (own: Limits) => Limits): Promise<Limits> {
+  if (!(await admin.listTopics()).includes(name)) return {};
+  const resource = { resourceType: TOPIC_RESOURCE, resourceName: name } as const;
+  const [described] = await admin.describeConfigs({ resources: [{ ...resource, configurationKeys: null }] });
+  const own = described?.configs.filter(({ configSource }) => configSource === TOPIC_CONFIG) ?? [];
+  const changes = changesTo(Object.fromEntries(own.map((config) => [config.name, config.value])));
+  const configs = Object.entries(changes).map(
+    ([config, value]) => ({ name: config, configOperation: SET_CONFIG, value: String(value) }) as const,
+  );
+  if (configs.length > 0) await admin.incrementalAlterConfigs({ resources: [{ ...resource, configs }] });
+  return changes;
 }
 
 /** @param name  the topic's, with its prefix */
