@@ -44,7 +44,10 @@ const MEASURING_SHARE = 0.01;
 const KNOWN_STATEMENTS_MAX = 1000;
 /** SQLite's primary result codes. */
 const DAMAGE = Object.values({ CORRUPT: 11, CANTOPEN: 14, NOTADB: 26 });
-const SQLITE_FULL = 13;
+const DISK_PROBLEMS = new Map<number | null, string>([
+  [13, 'the disk is full: free some space'],
+  [10, 'its file cannot be read or written: check the disk, its free space and its quota'],
+]);
 
 export interface TablesOptions {
   /** Their folder. Null: the process keeps no files. */
@@ -366,5 +369,5 @@ function stopped(subject: string, cause: unknown): Error {
 }
 
 function problemOf(error: unknown): string {
-  return resultCodeOf(error) === SQLITE_FULL ? 'the disk is full: free some space' : messageOf(error);
+  return DISK_PROBLEMS.get(resultCodeOf(error)) ?? messageOf(error);
 }

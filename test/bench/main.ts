@@ -37,6 +37,7 @@ import { scaleBench } from './scale-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { selectionsBench } from './selections-bench.ts';
 import { sharedStreamsBench } from './shared-streams-bench.ts';
+import { sqlTablesBench } from './sql-tables-bench.ts';
 import { startBench } from './start-bench.ts';
 import { stepThreadsBench } from './step-threads-bench.ts';
 import { stepsBench } from './steps-bench.ts';
@@ -76,6 +77,7 @@ const BENCHES = {
   'live-tables': liveTablesBench,
   backfill: backfillBench,
   query: queryBench,
+  'sql-tables': sqlTablesBench,
   'operator-state': operatorStateBench,
   subscribers: subscribersBench,
   selections: selectionsBench,

@@ -87,6 +87,7 @@ export const HELP = `npm run bench -- <name> [options]
   backfill    a backfill of 100,000 keys: its processor time beside a reprocess (--only cost), and the delay of live events (live).
               Only with --only memory: 5,000,000 keys in a heap of 256 MiB, which takes long (--quick: a hundredth of each)
               Only with --only added: how long live events wait while an added table gets the past of 5,000,000 keys
+  sql-tables  200,000 flights in a SQL table, in node:sqlite by hand and in PGlite, which it installs (--only memory: a build of 10,000,000 rows; --quick: a tenth)
   query       threadkeeper query over 1,000,000 events (--only memory: 10,000,000), and the ten largest of 100,000 keys (--quick: a tenth)
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.

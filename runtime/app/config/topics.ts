@@ -46,7 +46,10 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
   }
   let { propagator } = chosen;
   if (named === undefined && hasDeadLetters(name, sections)) propagator = withoutRetention(propagator);
-  else if (named === undefined && isOfLatestRows(name, sections)) propagator = keepingEachKey(propagator);
+  else if (topicsOfTables(sections.tables, 'latest').has(name)) {
+    const isOwn = named === undefined && !sections.pipelines?.some((one) => one.topic === name);
+    propagator = keepingEachKey(propagator, { isOwn });
+  }
   for (const [option, value] of Object.entries(options)) {
     const [key, found] = [`topics.${name}.${option}`, JSON.stringify(value)];
     const { path, wanted } = translate(use, option, value);
@@ -84,18 +87,16 @@ function withoutRetention(propagator: StepConfig): StepConfig {
   return options === propagator.options ? propagator : { ...propagator, options };
 }
 
-/** Whether a table with `rows: 'latest'` is what creates the topic. */
-function isOfLatestRows(topic: string, { tables, pipelines = [] }: Sections): boolean {
-  return topicsOfTables(tables, 'latest').has(topic) && !pipelines.some((one) => one.topic === topic);
-}
-
-/** Kafka's brokers have a retention by default, so there it is always turned off. */
-function keepingEachKey(propagator: StepConfig): StepConfig {
+/**
+ * For the topic of a table with `rows: 'latest'`. Kafka's brokers have a retention by default, so there it has to be turned off.
+ * @param isOwn  the table is what creates the topic, so it inherits no retention either
+ */
+function keepingEachKey(propagator: StepConfig, { isOwn }: { readonly isOwn: boolean }): StepConfig {
   const { use } = propagator;
   if (use !== 'log' && use !== 'kafka') return propagator;
   let { options } = propagator;
   for (const { path, wanted } of retentionsOf(use))
-    if (use === 'kafka' || path.reduce(fieldOf, options) != null) options = withValue(options, path, wanted);
+    if (path.reduce(fieldOf, options) == null ? use === 'kafka' : isOwn) options = withValue(options, path, wanted);
   return options === propagator.options ? propagator : { ...propagator, options };
 }
 

@@ -171,6 +171,52 @@ t('with all, rows leave when the log removes their segments', async () => {
   }
 });
 
+t('a table that has missed a tombstone is built again', async () => {
+  const propagator = { use: 'log', options: { cleanup: 'compact', segmentBytes: 4096 } };
+  const first = withTable(LATEST, { propagator });
+  await first.publish('t', keyed({ gone: { n: 1 } }));
+  await first.query('select * from t');
+  await first.stop();
+  const without = await startRuntime({ propagator, topics: { t: {} } });
+  try {
+    await (await without.eventLog()).openTopic('t', { kafkaConfigs: { 'delete.retention.ms': '1' } });
+    await without.publish('t', keyed({ gone: undefined }));
+    const hasForgotten = async () => {
+      await without.publish(
+        't',
+        many(50, (n) => ({ n })),
+      );
+      return (await Array.fromAsync(without.read('t', { key: 'gone' }))).length === 0;
+    };
+    await eventually(hasForgotten, { everyMs: 200 });
+  } finally {
+    await without.close();
+  }
+  assert.ok(existsSync(apps.file()));
+  assert.equal(await cells(withTable(LATEST, { propagator }), 'select count(*) from t'), [[50]]);
+});
+
+t("SQLite's log stays bounded while queries overlap and events never pause", async () => {
+  const app = withTable({ rows: 'latest', columns: { text: 'text' } });
+  let [isWriting, largest] = [true, 0];
+  const slow =
+    'with recursive r (n) as (select count(*) from t union all select n + 1 from r limit 100000) select max(n) from r';
+  const ask = async (): Promise<void> => {
+    while (isWriting) await app.query(slow);
+  };
+  const asking = Promise.all([ask(), ask(), ask()]);
+  for (let round = 0; round < 130; round += 1) {
+    await app.publish(
+      't',
+      many(10, (n) => ({ text: `${round}${n}`.padEnd(100_000, String(round)) })),
+    );
+    largest = Math.max(largest, statSync(`${apps.file()}-wal`, { throwIfNoEntry: false })?.size ?? 0);
+  }
+  isWriting = false;
+  await asking;
+  assert.ok(largest > 0 && largest < 100 << 20, `${largest} bytes`);
+});
+
 t('an erase leaves no bytes of a key in any file, and later events start afresh', async () => {
   const copy = defineHandler({
     name: 'copy',

@@ -1,0 +1,148 @@
+/** `query` and `query$` in each role of a process. */
+
+import { writeFileSync } from 'node:fs';
+import { connectRuntime } from 'threadkeeper/client';
+import { defineHandler, definePlugin, defineTable } from 'threadkeeper/plugin';
+import { moduleUrl } from '../../../runtime/kit/own-files.ts';
+import { eventually } from '../../support/eventually.ts';
+import { findFreePorts } from '../../support/free-ports.ts';
+import { joinRuntime } from '../../support/join-runtime.ts';
+import { openKafkaSite } from '../../support/kafka-site.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { filesWith, keyed, tableApps, watch } from '../../support/table-apps.ts';
+import { runThreadkeeper } from '../../support/threadkeeper-process.ts';
+
+const t = suite('scenario/tables/roles', { timeoutMs: 180_000 });
+const apps = tableApps(t);
+const columns = { n: 'integer' } as const;
+const SUM = 'select sum(n) n from t';
+const copy = defineHandler({
+  name: 'copy',
+  topic: 't',
+  state: true,
+  create: () => ({ handle: ({ data }) => ({ state: data ?? null }) }),
+});
+const tables = [defineTable('t', { rows: 'latest', columns }), defineTable('kept', { from: copy, columns })];
+
+t("a guest's live query continues when it takes over, and when a worker takes over from it", async () => {
+  const config = {
+    ensemble: { dataDir: apps.path('data'), replicas: 1, clientPort: null },
+    pipelines: [{ name: 'copy', topic: 't', handler: copy }],
+    tables: { t: { rows: 'latest', columns }, kept: { from: 'copy', columns } },
+  };
+  const join = (pipelines: boolean) => joinRuntime({ config, pipelines, log() {} });
+  const first = await join(true);
+  const web = await join(false);
+  const seen = watch(web.query$(SUM));
+  try {
+    await web.publish('t', keyed({ a: { n: '9007199254740993' } }));
+    assert.equal(await web.query(SUM), [{ n: 9_007_199_254_740_993n }]);
+    await web.publish('t', keyed({ a: { n: 1 } }));
+    await first.stop();
+    await web.publish('t', keyed({ b: { n: 2 } }));
+    assert.equal(await web.query(SUM), [{ n: 3 }]);
+    await assert.rejects(() => web.query('select * from kept'), /runs no pipeline copy: start its worker/);
+    const second = await join(true);
+    await second.publish('t', keyed({ c: { n: 4 } }));
+    await eventually(() => seen.results.at(-1)?.[0]?.n === 7);
+    await web.catchUp('copy');
+    assert.equal(await web.query('select sum(n) n from kept'), [{ n: 7 }]);
+    await second.stop();
+  } finally {
+    await Promise.all([web.stop(), first.stop()]);
+  }
+  assert.is(await eventually(() => seen.end), 'complete');
+});
+
+t('a remote client asks, and learns why a live query has failed', async () => {
+  const [port = 0] = await findFreePorts(1);
+  const app = apps.open({ handlers: [copy], tables, config: { ensemble: { ui: { port } } } });
+  await app.publish('t', keyed({ a: { n: 1 } }));
+  const remote = await connectRuntime(`http://127.0.0.1:${port}`);
+  try {
+    assert.equal(
+      await remote.query('select n from t where time <= ? and key in (select value from json_each(?))', [
+        new Date(),
+        ['a'],
+      ]),
+      [{ n: 1 }],
+    );
+    const wrong = watch(remote.query$('select m from t'));
+    assert.match(String(await eventually(() => wrong.end)), /QueryError: no such column: m/);
+  } finally {
+    await remote.close();
+  }
+});
+
+t('a read-only API takes no SQL, and still gives the first rows', async () => {
+  const [port = 0] = await findFreePorts(1);
+  const app = apps.open({ handlers: [copy], tables, config: { ensemble: { ui: { port, readOnly: true } } } });
+  await app.publish('t', keyed({ a: { n: 1 } }));
+  await app.query(SUM);
+  const post = (name: string, params: object) =>
+    fetch(`http://127.0.0.1:${port}/api/${name}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(params),
+    });
+  for (const name of ['runtime.query', 'runtime.liveQuery'])
+    assert.is((await post(name, { request: { sql: SUM, parameters: {} } })).status, 403);
+  assert.match(await (await post('tables.rows', { name: 't' })).text(), /"columns":\["key","n",.*"rows":\[\["a",1,/);
+});
+
+t('a plugin follows a query from its apply, and its wrong one harms nothing', async () => {
+  const sums: unknown[] = [];
+  const plugin = definePlugin({
+    name: 'board',
+    apply({ app }) {
+      app.query$?.(SUM).subscribe(([row]) => sums.push(row?.n));
+      app.query$?.('select * from typo').subscribe(() => {});
+    },
+  });
+  await apps.open({ handlers: [copy], tables, plugins: [plugin] }).publish('t', keyed({ a: { n: 5 } }));
+  await eventually(() => sums.at(-1) === 5 && apps.lines.some((line) => /plugin board .*no table typo/.test(line)));
+});
+
+t("it works with ownThread, and in a handler's thread", async () => {
+  const main = apps.path('main.mjs');
+  writeFileSync(main, `await (await import('${moduleUrl('./own-thread-app.ts', import.meta.url)}')).main();`);
+  const { stdout, stderr, exitCode } = await runThreadkeeper([], {
+    main,
+    cwd: apps.path(),
+    nodeArgs: process.execArgv,
+  });
+  assert.match(stdout, JSON.stringify(Array(3).fill([{ cents: 250 }])), stderr);
+  assert.is(exitCode, 0);
+});
+
+t('on Kafka, each process has the rows, a web process asks a worker for state, and an erase reaches all', async () => {
+  const site = await openKafkaSite(2);
+  try {
+    const startApp = (name: string) =>
+      site.startApp(name, { handlers: [copy], tables, pipelines: !name.startsWith('web') });
+    const [a, b, web, away] = [
+      await startApp('a'),
+      await startApp('b'),
+      await startApp('web'),
+      await startApp('web-away'),
+    ];
+    await site.untilShared(a, 'copy', 2);
+    const seen = watch(web.query$('select sum(n) n from kept'));
+    await web.publish('t', keyed({ 'secret-key': { n: 1 }, x: { n: 2 }, y: { n: 4 } }));
+    for (const app of [a, b, web, away]) assert.equal(await app.query(SUM), [{ n: 7 }]);
+    await seen.until([{ n: 7 }]);
+    await away.stop();
+    await a.erase('secret-key');
+    for (const name of ['a', 'b']) assert.equal(filesWith(`${site.path}/${name}`, 'secret-key'), []);
+    for (const app of [a, b, web, await startApp('web-away'), await startApp('web-new')])
+      assert.equal(await app.query(`${SUM} union all select sum(n) from kept`), [{ n: 6 }, { n: 6 }]);
+    await eventually(() => filesWith(site.path, 'secret-key').length === 0);
+    await b.publish('t', keyed({ 'secret-key': { n: 10 } }));
+    assert.equal(await web.query(SUM), [{ n: 16 }]);
+    await seen.until([{ n: 16 }]);
+  } finally {
+    await site.close();
+  }
+});
+
+t.run();
