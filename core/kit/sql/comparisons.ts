@@ -45,7 +45,7 @@ export function compare(all: readonly Operand[], comparison: Comparison): void {
     throw new QueryError(
       `${json.text} is JSON, so it equals no plain string or boolean. Write ${json.text}->>'$' for its bare value`,
     );
-  if (has('time', 'datetime', 'date') && has(...NUMBERS)) throw numberForTime();
+  if (has('time', 'datetime', 'date', 'timeText') && has(...NUMBERS)) throw numberForTime();
 
   const upperBound = comparison === 'between' ? all[2] : undefined;
   if (has('time', 'datetime')) compareInstants(operands, upperBound);

@@ -7,7 +7,7 @@ export type Kind =
   | 'time' // In our form: a column, or a Date as a parameter.
   | 'datetime' // A time in any form, as from `datetime()`.
   | 'date' // As from `date()`.
-  | 'timeText' // A string with a date and a time of day.
+  | 'timeText' // A string with a date and a time of day, or one that may be.
   | 'digits' // One number as text, as from `strftime('%H')`.
   | 'json' // A column of JSON.
   | 'jsonText' // A string that is JSON, and no number.
@@ -40,7 +40,9 @@ export function kindOfString(text: string): Kind {
 export function commonKind(kinds: readonly Kind[]): Kind {
   const [first = 'null', ...others] = new Set(kinds.filter((kind) => kind !== 'null'));
   if (others.length === 0) return first;
-  return kinds.some(isTime) ? 'datetime' : 'any';
+  if (!kinds.some(isTime)) return 'any';
+  // As in `coalesce(time, 'never')`.
+  return kinds.includes('string') ? 'timeText' : 'datetime';
 }
 
 export function isTime(kind: Kind): boolean {

@@ -77,10 +77,7 @@ export class SqlReader {
       const isAllowed = !this.#isGuarding || (ALLOWED_ACTIONS.includes(action) && !isRefusedCall);
       return isAllowed ? constants.SQLITE_OK : constants.SQLITE_DENY;
     });
-    // Unlike the pragma, a read also makes the connection load a schema that another one has changed.
-    this.#schemaVersion = database.prepare(
-      'select schema_version, (select 1 from main.sqlite_schema limit 0) from pragma_schema_version',
-    );
+    this.#schemaVersion = database.prepare('pragma schema_version');
   }
 
   /** @throws QueryError */
@@ -113,6 +110,8 @@ export class SqlReader {
 
   #compile(written: string, kinds: ReadonlyMap<string, Kind>): Prepared {
     const statement = new Statement(written);
+    // Only a read makes the connection load a schema that another one has changed.
+    this.#database.exec('select 1 from sqlite_schema limit 0');
     // Mistakes and the names of columns come from the text as it was written.
     const described = this.#guarded(written).columns();
     checkParameters([...statement.parameters.values()], [...kinds.keys()]);
