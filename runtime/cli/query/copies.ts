@@ -6,7 +6,7 @@ import { DECLARED_TYPES, quoted } from '../../../core/kit/sql/columns.ts';
 import { resultCodeOf } from '../../kit/sql/sqlite-errors.ts';
 import { progressOf } from '../base/progress.ts';
 import { Fields } from './fields.ts';
-import type { NamedSource } from './names.ts';
+import type { CopiedSource } from './names.ts';
 import { COLUMNS, type RowPage } from './rows.ts';
 
 /** A call of the library costs more than a small row. */
@@ -29,13 +29,13 @@ export class Copies {
     this.database.exec(`pragma cache_size = -${CACHE_KIB}`);
   }
 
-  create({ sqlName, kind }: NamedSource): void {
+  create({ sqlName, kind }: CopiedSource): void {
     const columns = Object.entries(COLUMNS[kind]).map(([name, type]) => `${quoted(name)} ${DECLARED_TYPES[type]}`);
     this.database.exec(`create table ${quoted(sqlName)} (${columns.join(', ')})`);
   }
 
   /** @returns how many rows it has copied, and the table's columns */
-  async fill(source: NamedSource, pages: AsyncIterable<RowPage>) {
+  async fill(source: CopiedSource, pages: AsyncIterable<RowPage>) {
     const [table, width] = [quoted(source.sqlName), Object.keys(COLUMNS[source.kind]).length];
     const row = `(${Array(width).fill('?').join(', ')})`;
     const inserting = (rows: number) => this.database.prepare(`insert into ${table} values ${Array(rows).fill(row)}`);

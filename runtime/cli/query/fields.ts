@@ -2,7 +2,7 @@
 
 import { isRecord } from '../../../core/events/envelope/envelope.ts';
 import { DECLARED_TYPES, foldedName, isLargeInteger, STRING_FIELD } from '../../../core/kit/sql/columns.ts';
-import type { NamedSource } from './names.ts';
+import type { CopiedSource } from './names.ts';
 import { COLUMNS } from './rows.ts';
 
 const FIELDS_MAX = 200;
@@ -18,7 +18,7 @@ export class Fields {
   /** By their names in SQL. Null if that name is taken, or would stand for several fields. */
   readonly #found: Map<string, Field | null>;
 
-  constructor({ kind }: NamedSource) {
+  constructor({ kind }: CopiedSource) {
     this.#found = new Map(Object.keys(COLUMNS[kind]).map((name) => [name, null]));
   }
 

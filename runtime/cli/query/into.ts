@@ -5,8 +5,10 @@ import { resolve } from 'node:path';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { UsageError } from '../base/asking.ts';
 import { Copies } from './copies.ts';
+import { isDeclared, type NamedSource } from './names.ts';
 import { openRows } from './rows.ts';
 import type { App } from './select.ts';
+import { TableFile } from './table-file.ts';
 import { checkTimesApply } from './times.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -16,8 +18,10 @@ export async function copyInto(file: string, wanted: readonly string[], { client
   const sources = [...new Set(wanted.map((name) => names.find(name)))];
   if (existsSync(file)) throw new UsageError(`${file} exists already: delete it, or choose another name`);
   checkTimesApply(times, sources);
+  const declared = sources.filter(isDeclared);
   const opened = [];
-  for (const source of sources) opened.push({ source, pages: await openRows(client, source, times) });
+  for (const source of sources)
+    if (!isDeclared(source)) opened.push({ source, pages: await openRows(client, source, times) });
 
   const unfinished = `${resolve(file)}.${process.pid}.part`;
   const onSignal = (signal: NodeJS.Signals): void => {
@@ -29,14 +33,16 @@ export async function copyInto(file: string, wanted: readonly string[], { client
   try {
     create(unfinished, file);
     const copies = new Copies(unfinished);
-    const counts: [name: string, rows: number][] = [];
+    const counts = new Map<NamedSource, number>(
+      declared.length === 0 ? [] : await new TableFile(client, copies.database).copy(declared),
+    );
     for (const { source, pages } of opened) {
       copies.create(source);
-      counts.push([source.sqlName, (await copies.fill(source, pages)).rows]);
+      counts.set(source, (await copies.fill(source, pages)).rows);
     }
     copies.database.close();
     renameSync(unfinished, file);
-    return counts;
+    return sources.map((source) => [source.sqlName, counts.get(source)]);
   } finally {
     rmSync(unfinished, { force: true });
     for (const signal of SIGNALS) process.off(signal, onSignal);

@@ -1,12 +1,29 @@
 /** Gives each topic, table and history its name in SQL, and explains a name that means none. */
 
+import type { TableColumn } from '../../../core/events/tables/spec.ts';
+import type { TableStatus } from '../../../core/events/tables/status.ts';
 import { nearestNames } from '../../../core/kit/nearest-name.ts';
 import { foldedName, writtenName } from '../../../core/kit/sql/columns.ts';
 import type { QuerySource } from '../../app/api/requests/query-requests.ts';
 import { UsageError } from '../base/asking.ts';
 
-export interface NamedSource extends QuerySource {
+/** The command copies its rows. */
+export interface CopiedSource extends QuerySource {
   readonly sqlName: string;
+}
+
+/** A SQL table or a summary, which the app keeps in its own file. */
+export interface DeclaredSource {
+  readonly kind: 'SQL table' | 'summary';
+  readonly name: string;
+  readonly sqlName: string;
+  readonly columns: readonly TableColumn[];
+}
+
+export type NamedSource = CopiedSource | DeclaredSource;
+
+export function isDeclared(source: NamedSource): source is DeclaredSource {
+  return 'columns' in source;
 }
 
 export class Names {
@@ -15,21 +32,30 @@ export class Names {
   readonly #aliases: readonly NamedSource[];
   readonly #inMemory: readonly string[];
 
-  /** A pipeline often has the name of its topic. Then neither gets that name, so that no statement silently reads the wrong one. */
-  constructor(sources: readonly QuerySource[]) {
+  /**
+   * A pipeline often has the name of its topic. Then neither gets that name, so that no statement silently reads the wrong one. A declared
+   * table always keeps its name, so that a statement means the same as in the app.
+   */
+  constructor(sources: readonly QuerySource[], tables: readonly TableStatus[]) {
+    const declared = tables.flatMap(({ name, columns, summaries }): DeclaredSource[] => [
+      { kind: 'SQL table', name, sqlName: name, columns },
+      ...summaries.map((summary) => ({ ...summary, kind: 'summary' as const, sqlName: summary.name })),
+    ]);
     // Several pools may report the same one.
     const distinct = [...new Map(sources.map((one) => [`${one.name}:${one.kind}`, one])).values()];
     const stored = distinct
       .filter(({ isInMemory }) => !isInMemory)
       .sort((a, b) => (usualName(a) < usualName(b) ? -1 : 1));
     this.#inMemory = distinct.flatMap(({ name, isInMemory }) => (isInMemory ? name : []));
-    this.all = stored.map((source) => {
+    const copied = stored.map((source) => {
       const namesakes = stored.filter((one) => isSame(usualName(one), usualName(source)));
-      if (namesakes.length === 1) return { ...source, sqlName: usualName(source) };
+      const isHidden = declared.some(({ name }) => isSame(name, usualName(source)));
+      if (namesakes.length === 1 && !isHidden) return { ...source, sqlName: usualName(source) };
       const alike = namesakes.filter(({ kind }) => kind === source.kind);
       const number = alike.length === 1 ? '' : alike.indexOf(source) + 1;
       return { ...source, sqlName: `${usualName(source)}:${source.kind}${number}` };
     });
+    this.all = [...declared, ...copied];
     this.#aliases = stored.flatMap((source) => aliasesOf(source).map((sqlName) => ({ ...source, sqlName })));
   }
 
@@ -60,7 +86,7 @@ export class Names {
   }
 }
 
-function usualName({ name, kind }: QuerySource): string {
+function usualName({ name, kind }: QuerySource | DeclaredSource): string {
   return kind === 'history' ? `${name}/history` : name;
 }
 

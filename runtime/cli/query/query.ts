@@ -1,6 +1,6 @@
 /**
- * `threadkeeper query`: SQL over topics and tables. It copies what a statement names from the running app, and SQLite does the rest in
- * this process. So a bad statement cannot hurt the app.
+ * `threadkeeper query`: SQL over topics and tables. It reads declared tables in the app's file, and copies what else a statement names from
+ * the running app. SQLite does the rest in this process, so Ctrl-C ends any statement.
  */
 
 import { writtenName } from '../../../core/kit/sql/columns.ts';
@@ -10,7 +10,7 @@ import { ExitCode } from '../base/exit-code.ts';
 import { withDiskAdvice } from './copies.ts';
 import { Fields } from './fields.ts';
 import { copyInto } from './into.ts';
-import { type NamedSource, Names } from './names.ts';
+import { type CopiedSource, isDeclared, type NamedSource, Names } from './names.ts';
 import { type Format, printRows } from './results.ts';
 import { COLUMNS, openRows } from './rows.ts';
 import { type App, select } from './select.ts';
@@ -28,7 +28,7 @@ export async function runQuery(words: readonly string[], flags: QueryFlags): Pro
   return await asking(flags.clientPort, async (client) => {
     if (into !== undefined && words.length === 0) throw new UsageError('--into needs the names of topics or tables');
     if (into === undefined && words.length > 1) throw new UsageError('put the statement in quotes, as one argument');
-    const names = new Names(await ask(client, 'query.sources'));
+    const names = new Names(await ask(client, 'query.sources'), await ask(client, 'tables.list'));
     const app: App = { client, names, times: { since, until } };
     const [sql] = words;
     try {
@@ -49,14 +49,19 @@ async function printNames({ client, names }: App, format: Format): Promise<void>
   const rows: string[][] = [];
   for (const source of names.all) {
     const { sqlName, kind } = source;
-    const columns = [...Object.keys(COLUMNS[kind]), ...(kind === 'topic' ? [] : await firstFields(client, source))];
+    const columns = await columnsOf(client, source);
     rows.push([format === 'table' ? writtenName(sqlName) : sqlName, kind, columns.map(writtenName).join(', ')]);
   }
   await printRows(['name', 'kind', 'columns'], rows, format);
 }
 
+async function columnsOf(client: AdminClient, source: NamedSource): Promise<readonly string[]> {
+  if (isDeclared(source)) return source.columns.map(({ name }) => name);
+  return [...Object.keys(COLUMNS[source.kind]), ...(source.kind === 'topic' ? [] : await firstFields(client, source))];
+}
+
 /** Those of the first page. */
-async function firstFields(client: AdminClient, source: NamedSource): Promise<readonly string[]> {
+async function firstFields(client: AdminClient, source: CopiedSource): Promise<readonly string[]> {
   const fields = new Fields(source);
   for await (const { values } of await openRows(client, source, {})) {
     for (const value of values) fields.add(value);

@@ -13,9 +13,10 @@ import { requestOf } from '../../kit/sql/requests.ts';
 import { type Select, SqlReader } from '../../kit/sql/sql-reader.ts';
 import { UsageError } from '../base/asking.ts';
 import { Copies } from './copies.ts';
-import { choiceOf, type NamedSource, type Names } from './names.ts';
+import { type CopiedSource, choiceOf, type DeclaredSource, isDeclared, type NamedSource, type Names } from './names.ts';
 import { ROW_BYTES_MAX, type Row } from './results.ts';
 import { COLUMNS, openRows, type RowPage } from './rows.ts';
+import { TableFile } from './table-file.ts';
 import { checkTimesApply, type Times } from './times.ts';
 
 export interface App {
@@ -25,7 +26,7 @@ export interface App {
 }
 
 interface Named {
-  readonly source: NamedSource;
+  readonly source: CopiedSource;
   /** Null once they are copied. */
   pages: AsyncIterable<RowPage> | null;
   columns: readonly string[];
@@ -44,23 +45,34 @@ class Preparation {
   readonly #sql: string;
   readonly #app: App;
   readonly #copies = new Copies();
-  readonly #reader = new SqlReader(this.#copies.database, { isVisible: () => true, cellBytesMax: ROW_BYTES_MAX });
+  readonly #file: TableFile;
   readonly #named: Named[] = [];
+  readonly #declared: DeclaredSource[] = [];
+  #reader = this.#newReader();
 
   constructor(sql: string, app: App) {
     this.#sql = sql;
     this.#app = app;
+    this.#file = new TableFile(app.client, this.#copies.database);
   }
 
   async finish(): Promise<Select> {
     await this.#accepted();
-    checkTimesApply(
-      this.#app.times,
-      this.#named.map(({ source }) => source),
-    );
+    checkTimesApply(this.#app.times, this.#sources());
     await this.#copy(this.#named);
-    // The new columns may have made a name ambiguous.
+    if (this.#declared.length > 0) await this.#file.begin(this.#declared);
+    // The new columns may have made a name ambiguous, and a reader does not notice changes in an attached file.
+    this.#reader = this.#newReader();
     return await this.#accepted();
+  }
+
+  #newReader(): SqlReader {
+    const isVisible = (table: string) => this.#sources().some(({ sqlName }) => sqlName === table);
+    return new SqlReader(this.#copies.database, { isVisible, cellBytesMax: ROW_BYTES_MAX });
+  }
+
+  #sources(): readonly NamedSource[] {
+    return [...this.#declared, ...this.#named.map(({ source }) => source)];
   }
 
   async #accepted(): Promise<Select> {
@@ -69,7 +81,9 @@ class Preparation {
       if (!(attempt instanceof QueryError)) return attempt;
       if (await this.#supply(attempt)) continue;
       const { message } = attempt;
-      throw new UsageError(message + adviceOn(message, { sql: this.#sql, named: this.#named, names: this.#app.names }));
+      const declared = this.#declared.flatMap(({ columns }) => columns.map(({ name }) => name));
+      const columns = [...new Set([...declared, ...this.#named.flatMap((one) => one.columns)])];
+      throw new UsageError(message + adviceOn(message, { sql: this.#sql, columns, names: this.#app.names }));
     }
   }
 
@@ -84,18 +98,25 @@ class Preparation {
 
   /** @returns whether it has added something that may help */
   async #supply({ message, missingTable }: QueryError): Promise<boolean> {
-    const { client, names, times } = this.#app;
-    const source = missingTable === undefined ? null : sourceOf(missingTable, this.#sql, names);
-    if (source !== null && !this.#named.some((one) => one.source === source)) {
-      this.#copies.create(source);
-      const [pages, columns] = [await openRows(client, source, times), Object.keys(COLUMNS[source.kind])];
-      this.#named.push({ source, pages, columns, mayHaveAnyField: false });
+    const source = missingTable === undefined ? null : sourceOf(missingTable, this.#sql, this.#app.names);
+    if (source !== null && !this.#sources().includes(source)) {
+      await this.#add(source);
       return true;
     }
     // A table's columns are known only from its values.
     const unknown = this.#named.filter(({ source, pages }) => source.kind !== 'topic' && pages !== null);
     await this.#copy(unknown);
     return unknown.length > 0 || this.#addField(message);
+  }
+
+  async #add(source: NamedSource): Promise<void> {
+    if (isDeclared(source)) {
+      this.#declared.push(source);
+      return await this.#file.attach(this.#declared);
+    }
+    this.#copies.create(source);
+    const pages = await openRows(this.#app.client, source, this.#app.times);
+    this.#named.push({ source, pages, columns: Object.keys(COLUMNS[source.kind]), mayHaveAnyField: false });
   }
 
   async #copy(some: readonly Named[]): Promise<void> {
@@ -139,7 +160,7 @@ function sourceOf(name: string, sql: string, names: Names): NamedSource | null {
 
 function adviceOn(
   mistake: string,
-  { sql, named, names }: { readonly sql: string; readonly named: readonly Named[]; readonly names: Names },
+  { sql, columns, names }: { readonly sql: string; readonly columns: readonly string[]; readonly names: Names },
 ): string {
   const column = missingColumnIn(mistake);
   if (column === undefined) {
@@ -148,11 +169,9 @@ function adviceOn(
     const [, word] = /^near "(\w+)": syntax error/.exec(mistake) ?? [];
     return word === undefined ? '' : `. If ${word} is a name, put it in double quotes`;
   }
-  const columns = [...new Set(named.flatMap((one) => one.columns))];
   const near = nearestNames(column, columns).filter((name) => name !== column);
   if (near.length > 0) return `. Did you mean ${choiceOf(near)}?`;
   const holders = ['data', 'value'].filter((name) => columns.includes(name)).map((name) => `${name}->>'${column}'`);
-  return holders.length === 0
-    ? ''
-    : `. The columns are ${columns.join(', ')}. For a field, write ${holders.join(' or ')}`;
+  const fields = holders.length === 0 ? '' : `. For a field, write ${holders.join(' or ')}`;
+  return columns.length === 0 ? '' : `. The columns are ${columns.join(', ')}${fields}`;
 }

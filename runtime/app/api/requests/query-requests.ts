@@ -60,6 +60,8 @@ export const QUERY_REQUESTS = {
     {},
     async (_, { host }): Promise<readonly QuerySource[]> => [...(await topicsOf(host)), ...tablesOf(host)],
   ),
+  /** Those of this process, for the command and the page. Each process on Kafka has its own. */
+  'tables.list': answered('read', {}, (_, { host }) => host.tables.status().tables ?? []),
   'query.batches': answered('read', { topic: text(), partition: count(), offset: count() }, (place, { host }) =>
     batchesAt(place, host),
   ),
