@@ -19,6 +19,7 @@ const PATHS = {
   config: 'M2 4h12M2 8h12M2 12h12M5 2.5v3M11 6.5v3M7 10.5v3',
   log: 'M2.5 3.5h11M2.5 6.5h8M2.5 9.5h11M2.5 12.5h6',
   table: 'M2 3h12v10H2zM2 6.5h12M6 3v10',
+  tables: 'M2 3h12v10H2zM2 6.5h12M2 9.75h12M6 3v10M10 3v10',
   history: 'M3 13.5v-4M6.3 13.5v-8M9.7 13.5v-6M13 13.5v-11',
   generator: 'M9 1.5L3 9h4.5L7 14.5L13 7H8.5z',
   search: 'M7 12a5 5 0 1 0 0-10a5 5 0 0 0 0 10M10.7 10.7L14 14',

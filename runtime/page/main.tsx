@@ -29,6 +29,7 @@ const RunsView = lazy(async () => (await import('./runs.js')).RunsView);
 const SchedulesView = lazy(async () => (await import('./schedules.js')).SchedulesView);
 const SchemasView = lazy(async () => (await import('./schemas.js')).SchemasView);
 const SessionsView = lazy(async () => (await import('./sessions.js')).SessionsView);
+const TablesView = lazy(async () => (await import('./sql-tables.js')).TablesView);
 const TreeView = lazy(async () => (await import('./tree.js')).TreeView);
 
 const SECTIONS: Readonly<Record<string, readonly ViewEntry[]>> = {
@@ -36,6 +37,7 @@ const SECTIONS: Readonly<Record<string, readonly ViewEntry[]>> = {
     { name: 'pipelines', title: 'Pipelines', View: PipelinesOrOne },
     { name: 'runs', title: 'Runs', View: RunsView },
     { name: 'topics', title: 'Topics', View: TopicsView },
+    { name: 'tables', title: 'SQL tables', View: TablesView },
     { name: 'groups', title: 'Consumer groups', View: GroupsView },
     { name: 'letters', title: 'Dead letters', View: LettersView },
     { name: 'schemas', title: 'Schemas', View: SchemasView },

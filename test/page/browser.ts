@@ -28,6 +28,7 @@ export async function servePage(
     readonly pipelines?: readonly object[];
     readonly znodes?: object;
     readonly schemas?: object;
+    readonly tables?: object;
     readonly propagator?: string;
     readonly timeline?: object;
   } = {},

@@ -14,6 +14,7 @@ const VIEWS = [
   'pipelines',
   'runs',
   'topics',
+  'tables',
   'groups',
   'letters',
   'schemas',
