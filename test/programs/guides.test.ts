@@ -86,8 +86,8 @@ t('the test of that shop passes, and so does that of the propagator in docs/writ
   });
 });
 
-t('docs/queries.md: its commands print what the page shows', async () => {
-  const page = readPage('docs/queries.md');
+t('docs/tables.md: its commands print what the page shows', async () => {
+  const page = readPage('docs/tables.md');
   const commands = [...page.text.matchAll(/^\$ npx threadkeeper (.+)\n([^$`]+)/gm)];
   assert.is(commands.length, 2);
   await inProject(page, (cwd) =>

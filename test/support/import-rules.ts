@@ -306,6 +306,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   { from: 'examples/jobs/', areas: ['examples/jobs/'], packages: 'dependencies', node: true },
   { from: 'examples/metering/', areas: ['examples/metering/'], packages: 'dependencies', node: true },
   { from: 'examples/analytics/', areas: ['examples/analytics/'], packages: ['rxjs'], node: true },
+  { from: 'examples/flights/', areas: ['examples/flights/'], packages: [], node: true },
   { from: 'examples/pools/', areas: ['examples/pools/'], packages: [], node: true },
   { from: 'examples/service/', areas: ['examples/service/'], packages: 'dependencies', node: true },
   { from: 'examples/order-workflow/', areas: ['examples/order-workflow/'], packages: 'dependencies', node: true },
