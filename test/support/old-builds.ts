@@ -1,7 +1,9 @@
 /** Builds a commit of the git history. CI does that in every run, so each way leaves out what its users don't need. */
 
 import { execFile } from 'node:child_process';
+import { hash as digest } from 'node:crypto';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -13,6 +15,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { makeOnce } from './made-once.ts';
 
 const PRODUCT = ['core', 'runtime', 'plugins'];
 const IMPORTED_SOURCE = /(?<=\b(?:from |import |import\()"\.[^"\n]*\.)ts(?=")/g;
@@ -60,17 +63,30 @@ async function extract({ checkout, hash, root }: Order, paths: readonly string[]
   await run('git', ['archive', '--output', archive, hash, ...paths], { cwd: checkout });
   await run('tar', ['-xf', archive], { cwd: root });
   rmSync(archive);
-  if (hasDependenciesOf(checkout, root)) symlinkSync(join(checkout, 'node_modules'), join(root, 'node_modules'));
-  else await run('npm', ['ci', '--include=dev', '--ignore-scripts', '--prefer-offline'], { cwd: root });
+  symlinkSync(join(await folderWithDependencies(checkout, root), 'node_modules'), join(root, 'node_modules'));
 }
 
-/** By the locked versions, because a manifest may have a range. */
-function hasDependenciesOf(checkout: string, root: string): boolean {
-  const [ours, theirs] = [checkout, root].map((folder) => readJson(folder, 'package-lock.json').packages);
-  const { dependencies, devDependencies } = readJson(root, 'package.json');
-  return Object.keys({ ...dependencies, ...devDependencies })
-    .map((name) => `node_modules/${name}`)
-    .every((path) => ours[path]?.version === theirs[path]?.version);
+/** A commit runs with the libraries of its own lock. Commits with the same versions share one install. */
+async function folderWithDependencies(checkout: string, root: string): Promise<string> {
+  const { dependencies, optionalDependencies, devDependencies } = readJson(root, 'package.json');
+  const names = Object.keys({ ...dependencies, ...optionalDependencies, ...devDependencies }).sort();
+  const [ours, theirs = ''] = [checkout, root].map((folder) => {
+    const { packages } = readJson(folder, 'package-lock.json');
+    return names.map((name) => `${name}@${packages[`node_modules/${name}`]?.version}`).join();
+  });
+  if (ours === theirs) return checkout;
+  const folder = join(dirname(root), `dependencies-${digest('sha1', theirs).slice(0, 12)}`);
+  const marker = join(folder, '.installed');
+  await makeOnce(
+    folder,
+    () => existsSync(marker),
+    async () => {
+      for (const name of ['package.json', 'package-lock.json']) cpSync(join(root, name), join(folder, name));
+      await run('npm', ['ci', '--include=dev', '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: folder });
+      writeFileSync(marker, '');
+    },
+  );
+  return folder;
 }
 
 async function stripTypes(root: string, folders: readonly string[]): Promise<void> {
