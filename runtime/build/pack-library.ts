@@ -18,7 +18,7 @@ export const PACKED = join(DIST, 'packed');
 export const LOADER = 'runtime/kit/library.js';
 
 const ENTRY_POINTS = JSON.stringify(JSON.parse(readFileSync(join(DIST, '../package.json'), 'utf8')).exports);
-const STARTS_THREAD = /(-thread|\/module-hooks)\.js$/;
+const STARTS_THREAD = /-thread\.js$/;
 const PARTS_OF_LOADER = [LOADER, 'runtime/kit/code-cache.js'];
 const OUTSIDE_LIBRARY = /^runtime\/(build|page|app\/cli)\//;
 /** The packages that a start needs. `require` loads them as `import` would. */

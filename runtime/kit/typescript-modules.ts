@@ -1,9 +1,9 @@
 /**
  * Makes the TypeScript modules of users importable, and explains why one is not.
  *
- * Node.js strips types itself from 22.18 on, but runs no enum and finds no import without its extension. `tsx` does both, but its hooks
- * do not reach worker threads on every Node.js, and those of test runners never reach an installed package. So we register the
- * project's own `tsx` on this thread, where the rest of the program is compiled too, or where Node.js cannot run TypeScript at all.
+ * Node.js strips types itself, but runs no enum and finds no import without its extension. `tsx` does both, but its hooks don't always
+ * reach worker threads, and those of test runners never reach an installed package. So we register the project's own `tsx` on this
+ * thread, where the rest of the program is compiled too.
  */
 
 import { createRequire } from 'node:module';
@@ -16,26 +16,20 @@ const TYPESCRIPT = /^file:[^?#]*\.[cm]?ts(?:[?#]|$)/;
 const TSX = /(?:^|[\s=/\\])tsx(?:$|[\s/\\])/;
 const OTHER_LOADER = /ts-node|swc-node|jiti/;
 
-const WITH_TSX = 'run `npm install --save-dev tsx`';
 const OTHER_WAYS = 'compile it to JavaScript first, or import it yourself and pass the plugin as `use`';
-const WITH_TSX_HOOKS = `${WITH_TSX} and start with \`node --import tsx\``;
+const WITH_TSX = 'run `npm install --save-dev tsx` and start with `node --import tsx`';
 
 /** By the code of Node.js's error. */
 const WAYS_OUT: Readonly<Record<string, string>> = {
-  ERR_UNKNOWN_FILE_EXTENSION: `this Node.js (${process.version}) does not run TypeScript: ${WITH_TSX}, use Node.js 22.18 or newer, ${OTHER_WAYS}`,
-  ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX: `Node.js only strips types: ${WITH_TSX_HOOKS}, ${OTHER_WAYS}`,
+  ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX: `Node.js only strips types: ${WITH_TSX}, ${OTHER_WAYS}`,
   ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING: 'a package has to be published as JavaScript: compile it first',
 };
-const EXACT_IMPORTS = `Node.js needs the real name of each imported file, such as './topics.ts': write that, or ${WITH_TSX_HOOKS}`;
+const EXACT_IMPORTS = `Node.js needs the real name of each imported file, such as './topics.ts': write that, or ${WITH_TSX}`;
 
 let registering: Promise<void> | null = null;
 
 export function isTypeScript(url: string): boolean {
   return TYPESCRIPT.test(url);
-}
-
-export function stripsTypes(): boolean {
-  return 'typescript' in process.features && Boolean(process.features.typescript);
 }
 
 /** Call it before the first import of a TypeScript module: Node.js remembers a failed one. */
@@ -44,7 +38,7 @@ export async function prepareTypeScript(url: string): Promise<void> {
   const isUnderTsx = TSX.test(flags);
   if (OTHER_LOADER.test(flags) || (isUnderTsx && isMainThread)) return;
   const isUnderRunner = process.env.VITEST !== undefined || process.env.JEST_WORKER_ID !== undefined;
-  if (stripsTypes() && !isUnderTsx && !isUnderRunner) return;
+  if (!isUnderTsx && !isUnderRunner) return;
   // `npx tsx` runs one that the project does not have.
   const running = process.execArgv.filter((flag) => TSX.test(flag) && flag.startsWith('file:'));
   const folder = [url, ...running].map(tsxFolderFrom).find((found) => found !== null);

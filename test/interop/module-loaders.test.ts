@@ -1,10 +1,10 @@
-/** Edited plugins beside the loaders of tsx and OpenTelemetry, on a Node.js whose synchronous `load` hooks break CommonJS. */
+/** Edited plugins beside the loaders of tsx and OpenTelemetry. */
 
 import { execFile } from 'node:child_process';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { ADD_COMMANDS, LOADERS, NODE_22_20, newUserEnvironment } from '../support/packages.ts';
+import { ADD_COMMANDS, LOADERS, newUserEnvironment } from '../support/packages.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -66,8 +66,6 @@ async function run(command: string, ...args: readonly string[]): Promise<string>
 t.before(async () => {
   for (const [name, text] of Object.entries(FILES)) writeFileSync(join(project.path, name), text);
   await run(...ADD_COMMANDS.npm, '--ignore-scripts', ...LOADERS);
-  // An install would also write thousands of header files.
-  await run('tar', '-xzf', await run('npm', 'pack', '--prefer-offline', '--silent', NODE_22_20), 'package/bin/node');
   symlinkSync(resolve(import.meta.dirname, '../../..'), join(project.path, 'node_modules/threadkeeper'));
 });
 t.after(() => project.remove());
@@ -76,14 +74,14 @@ for (const loader of ['tsx', './opentelemetry.js']) {
   t(
     `after a reload under ${loader}, the host and a new thread with the reloaded code can import CommonJS`,
     async () => {
-      const seen = JSON.parse(await run('package/bin/node', '--import', loader, 'host.js'));
+      const seen = JSON.parse(await run(process.execPath, '--import', loader, 'host.js'));
       assert.equal(seen, { host: 'object', newThread: 'second object' });
     },
   );
 }
 
 t('under tsx, a reload follows ./a.js to a.ts, and ./b to b.ts', async () => {
-  const said = await run('package/bin/node', '--import', 'tsx', 'spelled-host.js');
+  const said = await run(process.execPath, '--import', 'tsx', 'spelled-host.js');
   assert.equal(said.split('\n'), ['a2b1', 'a2b1', 'a2b2', 'a2b2']);
 });
 

@@ -172,10 +172,10 @@ t('in a CommonJS project that has the package, what init writes runs, and nothin
   assert.match(found, /^steps +climate: from readings → window → to averages\nok: no problems in /);
 });
 
-t('in a TypeScript project the plugin is TypeScript where Node.js reads that', async () => {
+t('in a TypeScript project the plugin is TypeScript', async () => {
   writeFileSync(join(directory.path, 'tsconfig.json'), '{}');
   const { stdout } = await typeCommand(['init'], { cwd: directory.path });
-  assert.match(stdout, /^v(20|22\.([0-9]|1[0-7]))\./.test(process.version) ? 'greeter.mjs' : 'greeter.mts');
+  assert.match(stdout, 'greeter.mts');
 });
 
 t('init overwrites nothing, and keeps a package.json that is there', async () => {

@@ -6,7 +6,6 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { runInNewContext } from 'node:vm';
 import { testTopology } from '../../runtime/app/testing.ts';
-import { stripsTypes } from '../../runtime/kit/typescript-modules.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -51,9 +50,9 @@ function startWith(file: string, code: string): Promise<string> {
   return node('main.mjs', `./${file}`);
 }
 
-t('TypeScript runs on the pool where Node.js strips types, and elsewhere the error names tsx', async () => {
+t('TypeScript runs on the pool', async () => {
   const said = await startWith('typed.mts', "import './other.mts'; const one: number = 1;");
-  assert.match(said, stripsTypes() ? /^started/ : /does not run TypeScript: run `npm install --save-dev tsx`/);
+  assert.match(said, /^started/);
 });
 
 t('for an enum, and for an import without its extension, the error names tsx', async () => {
@@ -67,7 +66,7 @@ t('for an addon that loads only once, the error names threads: 0', async () => {
   assert.match(await startWith('addon.mjs', addon), /draw\.node.*set `threads: 0`/);
 });
 
-t('the CommonJS entry points give the same objects as the ES modules, or say what they need', async () => {
+t('the CommonJS entry points give the same objects as the ES modules', async () => {
   const doors = {
     index: '',
     client: '/client',
@@ -80,8 +79,7 @@ t('the CommonJS entry points give the same objects as the ES modules, or say wha
     const required = require('./node_modules/threadkeeper/dist/runtime/app/commonjs/' + file + '.cjs');
     return Object.entries(await import('threadkeeper' + door)).every(([name, value]) => required[name] === value);
   })).then(String, String).then(console.log)`;
-  const isAble = Reflect.get(process.features, 'require_module') === true;
-  assert.match(await node('-e', compare), isAble ? 'true,true,true,true,true,true' : 'needs Node.js 20.19');
+  assert.match(await node('-e', compare), 'true,true,true,true,true,true');
 });
 
 t('the plugin loader gets the ES module of the OpenTelemetry plugin, also where require cannot load one', async () => {

@@ -17,7 +17,6 @@
 
 import { relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { isIndexModule } from '../../../../core/events/plan/index-modules.ts';
 import { codeOf } from '../../../../core/events/plan/plan.ts';
 import { isSameFailure } from '../../../../core/events/plan/same-failure.ts';
@@ -25,7 +24,7 @@ import type { Plugin } from '../../../../core/hooks/define.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { importAll, importDefault } from '../../../kit/default-export.ts';
 import { createLog } from '../../../kit/logger.ts';
-import { EDIT_QUERY, installHooks } from './module-hooks.ts';
+import { EDIT_QUERY, holdSources, leadImports } from './module-hooks.ts';
 import { type SocketNotes, watchingSockets } from './module-sockets.ts';
 import {
   forgetRequests,
@@ -116,7 +115,6 @@ type ModuleRole = 'entry' | 'inline';
 const imported = new Map<string, ImportedFile>();
 const roles = new Map<string, ModuleRole>();
 let edits = 0;
-let hook: MessagePort | null = null;
 /** Whether this is a handler thread that uses given code. */
 let usesGivenCode = false;
 
@@ -199,7 +197,7 @@ export function holdCode({ files }: PluginCode): void {
   if (usesGivenCode) return;
   usesGivenCode = [...files].some(([url, content]) => Buffer.compare(contentOf(url), content) !== 0);
   // A missing file has no code to hold: under tsx, `./db.js` stands for `./db.ts`.
-  if (usesGivenCode) installHooks({ sources: new Map([...files].filter(([, content]) => content.length > 0)) });
+  if (usesGivenCode) holdSources(new Map([...files].filter(([, content]) => content.length > 0)));
 }
 
 /** All files that plugins and rc modules were read from, missing ones too: the digest last read, by path. */
@@ -299,14 +297,7 @@ function use(url: string, instance: ImportedFile): void {
 
 /** Leads later imports of the file to this instance. */
 function leadTo(url: string, instance: Pick<ImportedFile, 'address' | 'required'>): void {
-  if (hook === null) {
-    const { port1, port2 } = new MessageChannel();
-    installHooks({ addresses: port2 });
-    port1.unref();
-    hook = port1;
-  }
-  // Posted before the import that needs it, so that it is there in time.
-  hook.postMessage([[url, instance.address]]);
+  leadImports(url, instance.address);
   replaceRequired(url, instance.required);
 }
 
