@@ -86,8 +86,7 @@ const mails = (name: string): number =>
 t('with its state, timers and dead letters, by one command and one changed value each way', async () => {
   const [install = '', there, abort, back, ...others] = commands;
   assert.equal([others, values.length], [[], 2]);
-  const [, client = '', version, onNode20] = /^npm install (\S+)(@\d) +# on Node.js 20: (@\d)$/.exec(install) ?? [];
-  await shop.add(client + (process.versions.node.startsWith('20.') ? onNode20 : version));
+  await shop.add(install.replace(/^npm install /, ''));
 
   await restart(HOUR_MS);
   for (const name of ['tea', 'cups', 'pot']) await order(name);

@@ -167,8 +167,7 @@ t('a web container without data continues them, and has the page behind its logi
 t('three processes on Apache Kafka and ZooKeeper continue them', async () => {
   kafka = await startApacheKafka();
   replaced.set('kafka-1:9092', kafka.address);
-  const move = nextBlock();
-  await run('first', process.versions.node.startsWith('20.') ? move.replace(/@\d +# on Node.js 20: /, '') : move);
+  await run('first', nextBlock());
   await Promise.all([worker.stop(), web.stop()]);
   const [copy, dataDirs] = [nextBlock(), range(3, (n) => join(machines.path, `zk${n}`))];
   for (const dataDir of dataDirs) {

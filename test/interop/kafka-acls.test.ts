@@ -8,7 +8,6 @@ import { formatStatus } from '../../runtime/cli/status.ts';
 import { withBench } from '../../runtime/testing/propagator-checks.ts';
 import { type ApacheKafka, SHORT_SESSION, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
-import { useRecommendedKafkaClient } from '../support/kafka-client-version.ts';
 import { moveIn } from '../support/move-topic.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { resetScript, script } from '../support/plugins/scripted-handler.ts';
@@ -80,7 +79,6 @@ function writeToken(directory: string, user: string): string {
 }
 
 acls.before(async () => {
-  useRecommendedKafkaClient();
   console.error = (line: string) => void lines.push(line);
   const config = {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',

@@ -1,7 +1,4 @@
-/**
- * The `kafka` propagator and `events move` when a part of the cluster fails. Our own Kafka port is the broker, and proxies make the faults.
- * CI runs this file on Node.js 24 too, where the product gets version 2 of its client.
- */
+/** The `kafka` propagator and `events move` when a part of the cluster fails. Our own Kafka port is the broker, and proxies make the faults. */
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
@@ -11,7 +8,6 @@ import type { Subscription } from '../../core/hooks/steps.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { CHECKS, withBench } from '../../runtime/testing/propagator-checks.ts';
 import { eventually } from '../support/eventually.ts';
-import { useRecommendedKafkaClient } from '../support/kafka-client-version.ts';
 import { moveIn } from '../support/move-topic.ts';
 import { assert, suite } from '../support/suite.ts';
 import { startTcpProxy } from '../support/tcp-proxy.ts';
@@ -24,7 +20,6 @@ let admin: Admin;
 let producer: Producer;
 
 faults.before(async () => {
-  assert.match(useRecommendedKafkaClient(), process.version.startsWith('v20.') ? /^1\./ : /^2\./);
   const ensemble = { clientPort: 0, inMemory: true, kafkaPort: 0, kafkaInitialRebalanceDelayMs: 0, replicas: 1 };
   broker = await start({ config: { ensemble }, log: () => undefined });
   port = (await broker.status()).replicas[0]?.kafkaPort ?? 0;

@@ -6,10 +6,9 @@ import { defineHandler } from '../../core/hooks/index.ts';
 import { start } from '../../runtime/app/index.ts';
 import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
-import { useRecommendedKafkaClient } from '../support/kafka-client-version.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite(`interop/kafka large letters, client ${useRecommendedKafkaClient()}`, { timeoutMs: 180_000 });
+const t = suite('interop/kafka large letters', { timeoutMs: 180_000 });
 
 const DATA = 'x'.repeat(2_000_000);
 let broker: ApacheKafka;

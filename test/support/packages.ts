@@ -14,10 +14,9 @@ const ROOT = fileURLToPath(new URL('.', import.meta.resolve('threadkeeper/packag
 const FETCHED = join(ROOT, 'node_modules/.cache/fetched');
 
 export const PM2 = 'pm2@7.0.4';
-export const KAFKA_CLIENT = `@platformatic/kafka@${process.versions.node.startsWith('20.') ? 1 : 2}`;
+export const KAFKA_CLIENT = '@platformatic/kafka@2';
 export const TEST_RUNNERS = ['vitest@3', 'jest@30', 'tsx@4', 'ts-jest@29', 'typescript@5'];
 export const LOADERS = ['tsx@4', '@opentelemetry/instrumentation@0.223.3'];
-export const NODE_22_20 = `node-${process.platform}-${process.arch}@22.20.0`;
 /** Too old for the package. */
 export const OLD_NODE = `node-${process.platform}-${process.arch}@20.11.1`;
 export const OTHER_RXJS = { shared: ['rxjs@7.5.0', 'rxjs@7.8.1'], older: 'rxjs@6.6.7' };
@@ -50,7 +49,7 @@ export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly 
   'interop/devices.test.ts': { npm: dependenciesOf('examples/devices/threadkeeper-plugin-mqtt', ['dependencies']) },
   'interop/events-move-shop.test.ts': { npm: [...example('shop'), KAFKA_CLIENT] },
   'interop/growing.test.ts': { npm: example('agent') },
-  'interop/module-loaders.test.ts': { npm: [...LOADERS, NODE_22_20] },
+  'interop/module-loaders.test.ts': { npm: LOADERS },
   'interop/monitoring.test.ts': { npm: PRODUCT },
   'interop/mqtt-outage.test.ts': { npm: dependenciesOf('examples/devices/threadkeeper-plugin-mqtt', ['dependencies']) },
   'interop/nats-jetstream.test.ts': {

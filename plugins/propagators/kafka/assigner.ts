@@ -20,7 +20,6 @@ interface Claim {
 
 const COUNT_MAX = 65_536;
 
-/** The name is that of earlier releases, so that they can share a group during a deploy. */
 export function protocolOf(claim: () => Claim) {
   return {
     name: 'roundrobin',
@@ -40,8 +39,7 @@ export const assignBySubscription: GroupPartitionsAssigner = (...group) =>
 
 /**
  * For pipelines, where the first process would otherwise keep every job type that has one partition. By a hash, each topic
- * prefers other processes. It needs nothing in the claims, so it also ranks members of earlier releases.
- * A member keeps its rank while others come and go.
+ * prefers other processes. A member keeps its rank while others come and go.
  */
 export const assignSpread: GroupPartitionsAssigner = (...group) =>
   assign((topic, id) => ringHash(`${topic} ${id}`), group);
@@ -80,7 +78,7 @@ function share(claims: ReadonlyMap<string, Claim>, count: number): ReadonlyMap<s
   return new Map(shares.map(({ id, has }) => [id, [...has]]));
 }
 
-/** Earlier releases and other programs claim nothing. */
+/** Other programs claim nothing. */
 function claimIn(metadata: Buffer | string | undefined): Claim {
   try {
     const { partitions, count, givesWay } = JSON.parse(String(metadata));

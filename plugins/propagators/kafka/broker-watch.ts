@@ -21,7 +21,7 @@ export type Done<Result> = (error: Error | null, result?: Result) => void;
 /** The arguments of a request end with its `Done`. */
 export type Api = (connection: Connection, ...request: unknown[]) => void;
 
-/** ApiVersions 3, whose response only has to come. The versions of the client have no common way to import their own codecs. */
+/** ApiVersions 3, whose response only has to come. The client's own codec would fail for a response with an error. */
 const askForVersions = createAPI<[], null>(
   18,
   3,

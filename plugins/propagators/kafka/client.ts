@@ -1,5 +1,5 @@
 /**
- * Creates the clients of `@platformatic/kafka`, 1.35 or 2, for the propagator and for `events move`. Adapts them to clusters that have
+ * Creates the clients of `@platformatic/kafka` for the propagator and for `events move`. Adapts them to clusters that have
  * ACLs, and to brokers that are down or frozen.
  */
 
@@ -11,16 +11,13 @@ import {
   type apiVersionsV3,
   type Base,
   type BaseOptions,
-  type Broker,
   type Connection,
   Consumer,
   type ConsumerOptions,
   kGetApi,
   kGetBootstrapConnection,
-  kGetConnection,
   kListApis,
   type metadataV12,
-  NetworkError,
   Producer,
   type ProducerOptions,
   parseBroker,
@@ -43,7 +40,7 @@ export { isSplitMark, MARK_PARTITION } from './split-mark.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
 export const METADATA_AGE_MS = 10_000;
-/** `BrokerWatch` times requests out. After a timeout of its own, version 1 of the client cannot read the connection any more. */
+/** `BrokerWatch` times requests out, and also drops their connection. */
 const NO_TIMEOUT_MS = ownDelay(2 ** 31 - 2);
 /** The first version that names topics by id. */
 const FETCH_VERSION_MIN = 13;
@@ -52,10 +49,9 @@ const FETCH_VERSION_MIN = 13;
 const NEWEST: Readonly<Record<string, number>> = {
   // Later versions are for brokers: they need the right ClusterAction.
   AddPartitionsToTxn: 3,
-  // Later responses name a new leader in tagged fields, which version 1 of the client misreads.
+  // We write these requests or read their responses ourselves, and later versions add fields and errors.
   Fetch: 15,
   Produce: 9,
-  // Version 1 of the client expects a field that later responses do not have.
   ListTransactions: 0,
 };
 
@@ -130,7 +126,6 @@ export class KafkaClients {
     const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Codec>) => void;
     const listApis = client[kListApis].bind(client) as (done: Done<readonly OfferedApi[]>) => void;
     const repeater = this.#repeater;
-    trackConnections(client);
     client.connections.on('connect', ({ connection }) => markAsOwn(connection.socket, [NO_TIMEOUT_MS, ...timersMs]));
     return Object.assign(client, {
       [kListApis](done: Done<readonly OfferedApi[]>): void {
@@ -145,11 +140,6 @@ export class KafkaClients {
       // The client would take the first broker that accepts a connection, and a frozen one does.
       [kGetBootstrapConnection](done: Done<Connection>): void {
         watch.firstToRespond(client).then((connection) => done(null, connection), done);
-      },
-      // Version 1 would end the process with a TypeError.
-      [kGetConnection](broker: Broker | undefined, done: Done<Connection>): void {
-        if (broker === undefined) done(new NetworkError('the broker has left the cluster'));
-        else client.connections.get(broker, done);
       },
     });
   }
@@ -251,18 +241,6 @@ function forFetching(connection: Connection): Connection {
   const send = (...[key, version, write, , ...rest]: Parameters<Connection['send']>): void =>
     connection.send(key, version, write, readFetchResponse, ...rest);
   return { send } as Connection;
-}
-
-/** Version 1 hears only the first error of a connection, and may forget a new connection when an old one to the same broker closes. */
-function trackConnections(client: Base): void {
-  const open = new Set<Connection>();
-  client.connections.on('connecting', ({ connection }) => {
-    open.add(connection);
-    connection.on('error', () => open.delete(connection)).on('close', () => open.delete(connection));
-  });
-  client.once('client:close', () => {
-    for (const connection of open) connection.close(() => {});
-  });
 }
 
 /** The library hides its timers, so `markAsOwn` knows them by a fraction of a millisecond. Node.js ignores it when it schedules them. */

@@ -1,5 +1,5 @@
 /**
- * Version 2.20 of the client loads each codec with `require`. Under tsx, that makes a second copy of the client, whose buffers and errors
+ * The client loads each codec with `require`. Under tsx, that makes a second copy of the client, whose buffers and errors
  * the first cannot use. So we import the codecs ourselves.
  */
 
@@ -10,16 +10,15 @@ import type { Api } from './broker-watch.ts';
 export type Codec = Api & { readonly version: number };
 type Codecs = { readonly createAPI?: unknown } & Readonly<Record<`${string}V${number}`, { readonly api: Codec }>>;
 
-/** Version 1 of the client lacks this entry, so no bundler may look for it. */
-const CODECS = '@platformatic/kafka/apis';
-let importing: Promise<Codecs> | undefined;
+let importing: Promise<object> | undefined;
 
 /** @param loaded  what the client has loaded for the request of this name */
 export function withCodec(name: string, loaded: Codec, use: (codec: Codec) => void): void {
   if (!types.isProxy(apiVersionsV3)) return use(loaded);
   // In a bundle, the entry is missing or belongs to another copy, and the client imports its codecs itself.
-  importing ??= import(/* webpackIgnore: true */ CODECS).catch(() => ({}));
-  void importing.then((codecs) => {
+  importing ??= import('@platformatic/kafka/apis').catch(() => ({}));
+  void importing.then((imported) => {
+    const codecs = imported as Codecs;
     const own = codecs[`${name.charAt(0).toLowerCase()}${name.slice(1)}V${loaded.version}`]?.api;
     use(codecs.createAPI === createAPI ? (own ?? loaded) : loaded);
   });

@@ -9,7 +9,7 @@
  * If the writer dies before ZooKeeper decides, another process finds the copy by that znode and deletes it, so it cannot outlast an erase.
  */
 
-import { createHash, randomUUID } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import type { ZnodeAccess, ZnodeOp } from 'threadkeeper/plugin';
 import { type KafkaCluster, KafkaRefusal, RECENT, znodesOf } from './cluster.ts';
 import { packRecords, pieceRecords, unpackRecords } from './copy-format.ts';
@@ -203,7 +203,7 @@ function tombstonesIn(topic: CopyTopic, slot: Slot, count: number) {
 }
 
 function checksumOf(bytes: Buffer): string {
-  return createHash('sha256').update(bytes).digest('base64');
+  return hash('sha256', bytes, 'base64');
 }
 
 function cut(bytes: Buffer, size: number): readonly Buffer[] {

@@ -276,7 +276,7 @@ class GroupSupply {
     });
     const joinAgain = (): void => void this.#replace(consumer);
     consumer.on('error', joinAgain);
-    // Version 1 of the client sends no more heartbeats after one has failed, whatever the error.
+    // The client would repeat a refused heartbeat in silence. A join reports the cause.
     consumer.on('consumer:heartbeat:error', joinAgain);
     await consumer.joinGroup({});
     if (signal.aborted) await this.#leave();

@@ -10,7 +10,6 @@ import { definePropagator, hasCode, messageOf, type Propagator, type StepContext
 import { type KafkaOptions, options } from './options.ts';
 
 const CLIENT = '@platformatic/kafka';
-const VERSION = Number.parseInt(process.versions.node, 10) < 22 ? 1 : 2;
 
 async function open(chosen: KafkaOptions, context: StepContext): Promise<Propagator> {
   if (context.brokerGroups === undefined)
@@ -18,7 +17,7 @@ async function open(chosen: KafkaOptions, context: StepContext): Promise<Propaga
   const { openKafkaTopic } = await import('./topic.ts').catch((error: unknown) => {
     const isMissing = hasCode(error, 'ERR_MODULE_NOT_FOUND');
     if (!isMissing || !messageOf(error).includes(CLIENT)) throw error;
-    throw new Error(`the kafka propagator needs the package ${CLIENT}: npm install ${CLIENT}@${VERSION}`, {
+    throw new Error(`the kafka propagator needs the package ${CLIENT}: npm install ${CLIENT}@2`, {
       cause: error,
     });
   });

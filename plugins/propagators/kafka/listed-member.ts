@@ -82,7 +82,7 @@ export class MergeMember implements ListedMember {
   #closed: Promise<void> | null = null;
   #ensemble = '';
   #consumer: Consumer | null = null;
-  /** The topics with which the client has joined. Null if it has failed, and then sends no more heartbeats. */
+  /** The topics with which the client has joined. Null if it has failed, and has to join again. */
   #subscription: string | null = null;
   /** Whether the group may have new members since the last look. */
   #hasRebalanced = false;

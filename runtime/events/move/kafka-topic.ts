@@ -78,8 +78,7 @@ export async function loadKafkaClient(): Promise<KafkaClient> {
   } catch (error) {
     const isMissing = hasCode(error, 'ERR_MODULE_NOT_FOUND');
     if (!isMissing) throw error;
-    const version = Number.parseInt(process.versions.node, 10) < 22 ? 1 : 2;
-    throw new Error(`the package @platformatic/kafka is missing: npm install @platformatic/kafka@${version}`, {
+    throw new Error('the package @platformatic/kafka is missing: npm install @platformatic/kafka@2', {
       cause: error,
     });
   }
@@ -296,8 +295,7 @@ export class KafkaTopic implements MoveSide {
 
   async hasMembers(group: string): Promise<boolean> {
     const known = (await this.#patiently(() => this.#admin.listGroups())).get(this.#groupThere(group));
-    // The versions of the client differ in case.
-    return known !== undefined && !['EMPTY', 'DEAD'].includes(known.state.toUpperCase());
+    return known !== undefined && !['Empty', 'Dead'].includes(known.state);
   }
 
   async setOffsets({ group, positions, role = 'reader' }: MovedGroup): Promise<string | null> {

@@ -157,8 +157,7 @@ async function mistakes(): Promise<unknown> {
   ];
 }
 
-// It has zstd where Node.js does, from 22 on.
-for (const codec of ['none', 'gzip', 'snappy', 'lz4'] as const) {
+for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
   await tell(`records with ${codec}`, () => records(codec));
 }
 await tell('places', places);

@@ -7,7 +7,6 @@ import { type Runtime, start } from '../../../runtime/app/index.ts';
 import { formatStatus } from '../../../runtime/cli/status.ts';
 import { runOnKafkaClasses } from '../../support/apache-kafka.ts';
 import { eventually } from '../../support/eventually.ts';
-import { useRecommendedKafkaClient } from '../../support/kafka-client-version.ts';
 import { runThreadkeeper } from '../../support/threadkeeper-process.ts';
 import { type SoakOptions, UsageError } from '../options.ts';
 import { right, SASL, SecureCluster } from './secure-cluster.ts';
@@ -74,7 +73,6 @@ const PHASES: Readonly<Record<string, Phase>> = {
 export async function clusterSoak({ phases = Object.keys(PHASES) }: SoakOptions): Promise<null> {
   const unknown = phases.find((name) => !Object.hasOwn(PHASES, name));
   if (unknown !== undefined) throw new UsageError(`no phase "${unknown}": there are ${Object.keys(PHASES).join(', ')}`);
-  say(`@platformatic/kafka ${useRecommendedKafkaClient()} on Node.js ${process.versions.node}`);
   const cluster = await SecureCluster.start();
   try {
     await cluster.createUser();
