@@ -44,7 +44,6 @@ export function awaitBegin(): void {
 
 function awaitNextBegin(inbox: ThreadInbox): void {
   inbox.listen((message) => {
-    if (message.type === 'exit') return process.exit(0);
     if (message.type !== 'begin') {
       // It was sent to the replica that has just ended.
       if ('port' in message) message.port.close();

@@ -5,11 +5,10 @@
 
 import { existsSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
-import { marked } from '../../kit/bus/own-messages.ts';
 import { guardOutput } from '../../kit/logger.ts';
 import { moduleUrl } from '../../kit/own-files.ts';
 import { startThread } from '../../kit/thread-entry.ts';
-import type { StandbyThreadData, ToReplicaThread } from './thread-messages.ts';
+import type { StandbyThreadData } from './thread-messages.ts';
 
 interface StandbyOptions {
   /** How many threads to start now. */
@@ -64,9 +63,9 @@ export class StandbyThreads {
 
   /** Terminates the unused threads. Resolves once they have exited. */
   async close(): Promise<void> {
-    const spare = [...this.#waiting];
-    for (const [, release] of spare) release();
-    await Promise.all(spare.map(([thread]) => exitThread(thread)));
+    const spare = [...this.#waiting.keys()];
+    this.#waiting.clear();
+    await Promise.all(spare.map((thread) => thread.terminate()));
   }
 
   // A thread that dies while it waits is dropped without a message: the thread started in its place will fail the same
@@ -84,21 +83,6 @@ export class StandbyThreads {
     thread.once('exit', release);
     this.#waiting.set(thread, release);
   }
-}
-
-/**
- * Asks a thread to end itself, which it does once it has loaded. Node.js 20 and 22 abort the whole process when a
- * thread is terminated while `require` loads its ES modules (`v8::Module::IsGraphAsync must be used on an instantiated
- * module`).
- */
-function exitThread(thread: Worker): Promise<void> {
-  return new Promise((resolve) => {
-    thread.ref();
-    // A thread that fails to load ends too.
-    thread.on('error', () => undefined);
-    thread.once('exit', () => resolve());
-    thread.postMessage(marked<ToReplicaThread>({ type: 'exit' }));
-  });
 }
 
 const MODULE = moduleUrl('./replica-thread.ts', import.meta.url);

@@ -89,8 +89,6 @@ export type WantedLink =
 export type ToReplicaThread =
   /** Run this replica. */
   | { readonly type: 'begin'; readonly data: ReplicaThreadData }
-  /** Instead of `begin`: the thread is not needed. */
-  | { readonly type: 'exit' }
   | { readonly type: 'peer'; readonly peer: PeerId; readonly port: MessagePort }
   | (WantedLink & { readonly port: MessagePort })
   /** The addresses of all replicas, including this one. */

@@ -80,16 +80,10 @@ export function startPoolsEarly(handlers: readonly PoolSettings[]): () => Promis
     const started = early.get(config);
     // A thread has a copy of the variables, and a plugin's `init` may have set others since.
     if (started?.env === env) continue;
-    if (started !== undefined) void endUnused(started.pool);
+    if (started !== undefined) void started.pool.destroy();
     early.set(config, { pool: startPool(config), env });
   }
-  return () => Promise.all(handlers.map((config) => early.has(config) && endUnused(takePool(config))));
-}
-
-/** Node.js 20 and 22 can abort the process if a thread is terminated while `require` loads ES modules, as Piscina does. */
-async function endUnused(pool: Piscina): Promise<void> {
-  await Promise.allSettled(pool.threads.map(() => pool.run(null, { name: 'ping' })));
-  await pool.destroy();
+  return () => Promise.all(handlers.map((config) => early.has(config) && takePool(config).destroy()));
 }
 
 /** The threads that were started early, or else new ones. */
@@ -109,7 +103,7 @@ function startPool({ threads, memoryMiB }: Omit<PoolSettings, 'idleMs'>): Thread
     maxThreads: threads,
     atomics: 'disabled',
     maxQueue: threads,
-    // The default before Node.js 24, where a busy thread would grow to 192 MiB.
+    // By default, the young generation of a busy thread would grow to 192 MiB.
     resourceLimits: { maxOldGenerationSizeMb: memoryMiB, maxYoungGenerationSizeMb: 48 },
     recordTiming: false,
   });

@@ -129,9 +129,6 @@ export async function tryLoad({ origin, port, release }: Omit<HandlerTask, 'memo
   return unitOf(loaded);
 }
 
-/** A task that ends as soon as the thread has loaded this module. */
-export function ping(): void {}
-
 interface HandlerThreadParts {
   readonly enter: EnterContexts | null;
   readonly origin: HandlerOrigin;

@@ -37,19 +37,6 @@ t('close ends the threads that nobody took', async () => {
   );
 });
 
-t('close asks threads to exit, because terminating one while it loads would abort the process', async () => {
-  const heard: unknown[] = [];
-  const source = `
-    const { parentPort } = require('node:worker_threads');
-    parentPort.once('message', (message) => {
-      parentPort.postMessage({ type: message.type });
-      parentPort.close();
-    });`;
-  const start = (): Worker => new Worker(source, { eval: true }).on('message', (message) => heard.push(message));
-  await new StandbyThreads({ count: 2, storage: 'memory', start }).close();
-  assert.equal(heard, [{ type: 'exit' }, { type: 'exit' }]);
-});
-
 t('a thread that has died is never handed out', async () => {
   const { threads, started } = startThreads(2);
   const [dead, alive] = started;

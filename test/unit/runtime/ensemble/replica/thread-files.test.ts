@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { Worker } from 'node:worker_threads';
+import { MessageChannel, Worker } from 'node:worker_threads';
 import { marked } from '../../../../../runtime/kit/bus/own-messages.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -14,9 +14,16 @@ for (const file of ['replica-thread.js', `${PACKED}replica-thread.bundled.cjs`])
   for (const storage of ['memory', 'files']) {
     t(`${file} loads, with its storage in ${storage}`, async () => {
       const thread = new Worker(new URL(file, FOLDER), { workerData: { storage } });
-      thread.postMessage(marked({ type: 'exit' }));
-      const [exitCode] = await once(thread, 'exit');
-      assert.is(exitCode, 0);
+      // A thread that waits for its replica closes any port that it is sent.
+      const { port1, port2 } = new MessageChannel();
+      thread.postMessage(marked({ type: 'peer', peer: 1, port: port2 }), [port2]);
+      const closed = once(
+        port1.on('message', () => {}),
+        'close',
+      );
+      const outcome = await Promise.race([closed.then(() => 'waits'), once(thread, 'exit')]);
+      assert.is(outcome, 'waits');
+      assert.is(await thread.terminate(), 1);
     });
   }
 }
