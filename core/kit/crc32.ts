@@ -6,7 +6,8 @@
 import zlib from 'node:zlib';
 
 /** `@types/node` lacks `crc32c`. */
-const native = zlib as typeof zlib & { readonly crc32c: typeof zlib.crc32 };
+type Zlib = typeof zlib & { readonly crc32c: typeof zlib.crc32 };
+
 const IEEE = crcTables(0xedb88320);
 const CASTAGNOLI = crcTables(0x82f63b78);
 /** Below this, the tables are faster than a call of zlib: five times for 16 bytes. */
@@ -15,12 +16,12 @@ const NATIVE_FROM_BYTES = 256;
 /** Continue a sum by passing the previous one. */
 export function crc32(bytes: Uint8Array, start: number, end: number, previous: number): number {
   if (end - start < NATIVE_FROM_BYTES) return ~crcOf(IEEE, bytes, start, end, ~previous);
-  return native.crc32(bytes.subarray(start, end), previous >>> 0) | 0;
+  return zlib.crc32(bytes.subarray(start, end), previous >>> 0) | 0;
 }
 
 export function crc32c(bytes: Uint8Array, start: number, end: number): number {
   if (end - start < NATIVE_FROM_BYTES) return ~crcOf(CASTAGNOLI, bytes, start, end, -1);
-  return native.crc32c(bytes.subarray(start, end)) | 0;
+  return (zlib as Zlib).crc32c(bytes.subarray(start, end)) | 0;
 }
 
 /** Continues a sum with the tables `t`, eight bytes a round. It inverts neither `before` nor the result. */

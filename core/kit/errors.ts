@@ -135,7 +135,8 @@ export function isOutcome(error: unknown, ...codes: readonly OutcomeCode[]): err
 
 /** Like `instanceof Error`, but also true across realms: in Jest's sandbox, Node.js's own errors come from another one. */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || /^\[object (Error|DOMException)]$/.test(Object.prototype.toString.call(value));
+  // `Error.isError` alone misses a proxy, and the errors of libraries that only inherit from `Error.prototype`.
+  return value instanceof Error || Error.isError(value);
 }
 
 /** Shared with other copies of this package. */

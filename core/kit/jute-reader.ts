@@ -15,9 +15,8 @@ export class JuteError extends Error {
   }
 }
 
-// Looked up once: the global is a getter, and V8 does not cache method lookups on a Buffer.
+// Looked up once: the global is a getter.
 const Bytes = Buffer;
-const { toString: decode } = Buffer.prototype as Buffer;
 const EMPTY = Bytes.alloc(0);
 const NO_WORDS: DataView = new DataView(EMPTY.buffer);
 
@@ -86,7 +85,7 @@ export class JuteReader {
     const length = this.#length('string');
     if (length < 0) return null;
     const at = this.#take(length);
-    return decode.call(this.#bytes, 'utf8', at, at + length);
+    return this.#bytes.toString('utf8', at, at + length);
   }
 
   /** Returns a view into the frame, or null. Null and empty stay distinct. */

@@ -3,7 +3,7 @@
  * The ids of events also depend on its time: a key's later run may start with the same id, and `sql` would skip what it emits.
  */
 
-import * as crypto from 'node:crypto';
+import { hash } from 'node:crypto';
 import { unescape as unescaped } from 'node:querystring';
 import { withoutText } from '../../core/events/envelope/text-data.ts';
 import { type CloudEvent, type Delivery, emitIdOf } from '../../core/hooks/index.ts';
@@ -85,6 +85,5 @@ export function digestOfJson(json: string): string {
 }
 
 function hashOf(text: string): string {
-  // `hash` is several times faster, and missing before Node.js 20.12.
-  return (crypto.hash?.('sha256', text) ?? crypto.createHash('sha256').update(text).digest('hex')).slice(0, 24);
+  return hash('sha256', text).slice(0, 24);
 }

@@ -4,7 +4,6 @@
  */
 
 import type { CloudEvent } from 'threadkeeper/plugin';
-import { merged } from '../../core/kit/merged.ts';
 import { eventOf, hasOnlyBytes, type Item, itemOf, withoutRecord } from './item.ts';
 import type { Result } from './step.ts';
 import { valueIn, withoutDates } from './stored.ts';
@@ -23,14 +22,15 @@ const ATTRIBUTES = [SIDE_ATTRIBUTE, RESUME_ATTRIBUTE, RANK_ATTRIBUTE, TIMER_ATTR
 
 export function letterOf({ item, timer, side }: Result, place: string): CloudEvent {
   const { value: data, dates } = withoutDates(item.value);
-  return merged(eventOf(item), {
+  return {
+    ...eventOf(item),
     data: hasOnlyBytes(item) ? undefined : data,
     [RESUME_ATTRIBUTE]: place,
     ...(item.rankMs !== item.timeMs && { [RANK_ATTRIBUTE]: String(item.rankMs) }),
     ...(timer !== undefined && { [TIMER_ATTRIBUTE]: timer }),
     ...(side !== undefined && { [SIDE_ATTRIBUTE]: String(side) }),
     ...(dates.length > 0 && { [DATES_ATTRIBUTE]: JSON.stringify(dates) }),
-  });
+  };
 }
 
 export function resultIn(letter: CloudEvent): Result {

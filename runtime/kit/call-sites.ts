@@ -33,14 +33,13 @@ export function evaluatingModule(sites: readonly NodeJS.CallSite[]): string | un
 }
 
 export function fileOf(site: NodeJS.CallSite | undefined): string | undefined {
-  const name = site?.getScriptNameOrSourceURL?.() ?? undefined;
+  const name = site?.getScriptNameOrSourceURL() ?? undefined;
   return name?.startsWith('file:///') ? fileURLToPath(name) : name;
 }
 
 /** A module is an unnamed function that begins with its file. Vite compiles it with `new AsyncFunction`, which adds a parenthesis. */
 function isTopLevel(site: NodeJS.CallSite): boolean {
-  // Bun lacks this method.
-  if (site.getEnclosingLineNumber?.() !== 1 || site.getFileName()?.startsWith('node:')) return false;
+  if (site.getEnclosingLineNumber() !== 1 || site.getFileName()?.startsWith('node:')) return false;
   const column = site.getEnclosingColumnNumber();
   return site.isEval() ? column === 2 : column === 1 && site.getFunctionName() === null;
 }

@@ -1,6 +1,6 @@
 /**
  * Compiles scripts, and keeps V8's code for the next start, in a file beside them, which needs the same write access as the scripts.
- * `threadkeeper warm-cache` fills that file for a read-only image. Node.js's own cache needs version 22, and would apply to the whole host program.
+ * `threadkeeper warm-cache` fills that file for a read-only image. Node.js's own cache would apply to the whole host program.
  */
 
 import {
@@ -166,9 +166,9 @@ function codeFileOf(path: string): string | null {
   return `${path}.${process.version}-${process.arch}-${tag}.code`;
 }
 
-/** False in Bun, in Deno, and in a sandbox such as Jest's. */
+/** False in a sandbox such as Jest's. */
 function hasCache(): boolean {
-  return !('bun' in process.versions || 'deno' in process.versions) && runInThisContext('Object') === Object;
+  return runInThisContext('Object') === Object;
 }
 
 function digestOf(source: string, code: Uint8Array): string {

@@ -3,13 +3,13 @@
  * inherits them.
  *
  * Node.js can only capture the current context, and a request may be what loads this module. So the stores are removed from the
- * captured one. Where they cannot be found, as in Bun, the context of the import remains.
+ * captured one.
  */
 
 import { AsyncResource } from 'node:async_hooks';
 
-/** Up to Node.js 22, a resource has one property for each storage. Later, it has one for all. */
-const STORES = ['kResourceStore', 'context_frame'];
+/** Where a resource has the stores: by default, and with `--no-async-context-frame`. */
+const STORES = ['context_frame', 'kAsyncLocalStorageContext'];
 
 const EMPTY = new AsyncResource('threadkeeper');
 for (const symbol of Object.getOwnPropertySymbols(EMPTY))

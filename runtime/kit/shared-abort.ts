@@ -9,23 +9,9 @@ type Follower = Pick<AbortController, 'abort'>;
  * warning.
  */
 const followers = new WeakMap<AbortSignal, Set<Follower>>();
-/** Keeps the sources of a signal alive as long as the signal itself. */
-const sources = new WeakMap<AbortSignal, readonly AbortSignal[]>();
 
 /**
- * Aborted as soon as one of them is. `AbortSignal.any` of Node.js 20 holds its sources weakly: a timeout among them may be collected as
- * garbage, and then never aborts.
- *
- * Each source keeps an entry for each call for as long as it lives. So use `withAnySignal` for what is done again and again.
- */
-export function anySignal(signals: readonly AbortSignal[]): AbortSignal {
-  const signal = AbortSignal.any([...signals]);
-  sources.set(signal, signals);
-  return signal;
-}
-
-/**
- * Calls `act` with a signal that is aborted as soon as one of them is, while it runs. Leaves nothing behind.
+ * Calls `act` with a signal that is aborted as soon as one of them is, while it runs. Unlike `AbortSignal.any`, it leaves nothing behind in them.
  * @param act  its second parameter aborts that signal
  */
 export async function withAnySignal<Result>(
@@ -68,9 +54,9 @@ function abortFollowers(this: AbortSignal): void {
   for (const controller of followers.get(this) ?? []) controller.abort(this.reason);
 }
 
-/** Like `anySignal`, but for any number of waits. */
+/** Like `AbortSignal.any`, but for any number of waits. */
 export function sharedSignal(...signals: readonly AbortSignal[]): AbortSignal {
-  const signal = anySignal(signals);
+  const signal = AbortSignal.any([...signals]);
   setMaxListeners(0, signal);
   return signal;
 }

@@ -29,7 +29,7 @@ interface HeapFacts {
   readonly reportedBytes: number;
 }
 
-/** The limit that V8 reports includes the young generation, which keeps nothing: with 256 MB, Node.js 24 reports 448. */
+/** The limit that V8 reports includes the young generation, which keeps nothing: with 256 MB, it reports 448. */
 export function heapLimitOf({ flags, workerMiB, reportedBytes }: HeapFacts): number {
   const flagMiB = lastValueOf('max-old-space-size', flags);
   return Math.min((flagMiB || workerMiB || Infinity) * MIB, 0.95 * reportedBytes);
@@ -70,7 +70,7 @@ const heapFacts = {
 };
 const heapBytes = heapLimitOf(heapFacts);
 
-export const generations = generationsOf(heapFacts, Math.min(process.constrainedMemory?.() || Infinity, totalmem()));
+export const generations = generationsOf(heapFacts, Math.min(process.constrainedMemory() || Infinity, totalmem()));
 
 interface ProcessLimit {
   readonly of: 'container' | 'machine' | 'memoryLimitMiB';
@@ -81,7 +81,7 @@ let limit = systemLimit();
 
 function systemLimit(): ProcessLimit {
   // Without a limit, Node.js reports 0, nothing, or 2^64.
-  const container = process.constrainedMemory?.() || Infinity;
+  const container = process.constrainedMemory() || Infinity;
   const machine = MACHINE_SHARE * (totalmem() || Infinity);
   return container < machine ? { of: 'container', bytes: container } : { of: 'machine', bytes: machine };
 }

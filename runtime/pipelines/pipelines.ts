@@ -45,7 +45,7 @@ import { checkOptionNames } from '../../core/kit/option-names.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
-import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
+import type { Config } from './base/config/pipeline-config.ts';
 import type { GeneratorLease } from './base/config/sharing.ts';
 import type { ParkedEvent, PipelineStatus, PipelinesStatus } from './base/pipeline-status.ts';
 import type { PluginApps } from './base/plugins/plugin-apps.ts';
@@ -171,8 +171,8 @@ export class Pipelines {
   }
 
   /** The running configuration of the pipelines. */
-  get config(): RunningConfig {
-    return this.#running.config as RunningConfig;
+  get config(): Config {
+    return this.#running.config;
   }
 
   /** @internal Whether the propagator of a pipeline stores nothing. */

@@ -1,5 +1,5 @@
 /**
- * What is under way on this thread, by the names of Node.js. `process.getActiveResourcesInfo` of Node.js 26 leaves out the jobs that
+ * What is under way on this thread, by the names of Node.js. `process.getActiveResourcesInfo` leaves out the jobs that
  * read or write a whole file, so a hook counts those.
  */
 
@@ -18,8 +18,7 @@ const hook = createHook(callbacks);
 
 /** Call it before a job begins. */
 export function countFileJobs(): void {
-  // Older lines have no such jobs. They also ignore `trackPromises`, so the hook would slow every promise.
-  if (Number.parseInt(process.versions.node, 10) >= 24) hook.enable();
+  hook.enable();
 }
 
 export function activeResources(): readonly string[] {

@@ -1,7 +1,6 @@
 /** What a request and a step cost in an app: syncs, messages between threads, and time. Beside OpenWorkflow and another checkout. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
-import { isBuiltin } from 'node:module';
 import { join, resolve } from 'node:path';
 import { type Cost, costOf, type Side, WORKS, type Work } from './commits/works.ts';
 import { conditions, showConditions } from './conditions.ts';
@@ -36,8 +35,7 @@ function* sidesFor({ isInline }: Work, { sides, baseline, directory }: BenchOpti
   if (sides !== 'theirs') yield ['ours', { kind: 'checkout', path: resolve(import.meta.dirname, '../../..') }];
   if (baseline !== undefined) yield ['baseline', { kind: 'checkout', path: resolve(baseline) }];
   if (sides === 'ours' || !isInline) return;
-  if (isBuiltin('node:sqlite')) yield ['OpenWorkflow', installOpenWorkflow(directory)];
-  else process.stderr.write('OpenWorkflow is left out: it needs Node.js 22.13 or newer\n');
+  yield ['OpenWorkflow', installOpenWorkflow(directory)];
 }
 
 async function measure(work: Work, side: Side, { directory, isQuick }: BenchOptions): Promise<Cost> {

@@ -126,21 +126,18 @@ t(
   },
 );
 
-// Node.js 20 has no such flag.
-if (process.allowedNodeEnvironmentFlags.has('--use-env-proxy')) {
-  t('with --use-env-proxy, the moments go through the proxy', async () => {
-    // The store acts as the proxy, and the endpoint itself must get nothing.
-    const direct = await MockBucket.start();
-    store.server.on('connect', (_, socket: Socket) => {
-      socket.write('HTTP/1.1 200 OK\r\n\r\n');
-      store.server.emit('connection', socket);
-    });
-    writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(configOf({ endpoint: direct.endpoint })));
-    const env = { ...MOCK_ENV, HTTP_PROXY: store.endpoint, http_proxy: store.endpoint, NO_PROXY: '', no_proxy: '' };
-    const running = await startThreadkeeper([], { cwd, env, nodeArgs: ['--use-env-proxy'] });
-    await firstMoment().finally(() => running.signal('SIGTERM').then(() => direct.close()));
-    assert.is(direct.objects.size, 0);
+t('with --use-env-proxy, the moments go through the proxy', async () => {
+  // The store acts as the proxy, and the endpoint itself must get nothing.
+  const direct = await MockBucket.start();
+  store.server.on('connect', (_, socket: Socket) => {
+    socket.write('HTTP/1.1 200 OK\r\n\r\n');
+    store.server.emit('connection', socket);
   });
-}
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(configOf({ endpoint: direct.endpoint })));
+  const env = { ...MOCK_ENV, HTTP_PROXY: store.endpoint, http_proxy: store.endpoint, NO_PROXY: '', no_proxy: '' };
+  const running = await startThreadkeeper([], { cwd, env, nodeArgs: ['--use-env-proxy'] });
+  await firstMoment().finally(() => running.signal('SIGTERM').then(() => direct.close()));
+  assert.is(direct.objects.size, 0);
+});
 
 t.run();

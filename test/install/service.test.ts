@@ -80,7 +80,7 @@ t('a version that adds a topic waits beside the old one, and then has the lead a
 
 /**
  * Copies the compiled service. It notes each call of its job, shows its handler's counts, and kills the app's thread when asked.
- * The thread exits without a stop. A `terminate` could interrupt libsql, which then aborts the process.
+ * The thread exits without a stop.
  */
 function observedRelease(): readonly string[] {
   cpSync(join(project, 'dist'), join(project, 'observed'), { recursive: true });

@@ -16,7 +16,11 @@ const FILES = {
     import * as plugin from 'threadkeeper/plugin';
     console.log(defineTopic === plugin.defineTopic, NonRetryableError === plugin.NonRetryableError, typeof defineApp());
     start();`,
-  'frames.js': `if (process.argv[2]) process.versions.bun = '1';
+  'frames.js': `import vm from 'node:vm';
+    // As in a sandbox, whose globals are not those of the thread.
+    const { runInThisContext } = vm;
+    if (process.argv[2]) vm.runInThisContext = (code) => (code === 'Object' ? null : runInThisContext(code));
+    (await import('node:module')).syncBuiltinESMExports();
     const { defineHandler } = await import('threadkeeper/plugin');
     try { defineHandler({ name: 'a', concurrency: 0 }); } catch ({ stack }) { console.log(stack); }`,
   'noisy.js': `import { defineHandler } from 'threadkeeper/plugin';

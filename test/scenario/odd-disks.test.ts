@@ -1,6 +1,5 @@
 /** Data directories on the disks that developers have: without Unix sockets, with names that ignore case, and with large transfers. */
 
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
@@ -109,19 +108,15 @@ t('where names ignore case, a backup with two such topics is neither restored no
   );
 });
 
-t('free space is counted in fragments, also where Node.js does not report their size', () => {
-  const undo = reportVirtiofs({ frsize: 4096 });
-  endings.push(undo);
-  assert.equal(spaceAt(dataDir), { freeBytes: 2 << 20, totalBytes: 1 << 30 });
-  reportVirtiofs({});
-  const fragment = Number(execFileSync('stat', ['-f', '-c', '%S', dataDir]));
-  assert.is(spaceAt(dataDir)?.freeBytes, 512 * fragment);
+t('free space is counted in fragments, and not in the size of a transfer', () => {
   assert.is(spaceAt(join(dataDir, 'missing')), null);
+  endings.push(reportVirtiofs());
+  assert.equal(spaceAt(dataDir), { freeBytes: 2 << 20, totalBytes: 1 << 30 });
 });
 
 t('doctor finds all three, also before the data directory exists, and leaves no file', () => {
   assert.equal(judgeDisk(lookAtDirectory(dataDir)), []);
-  endings.push(refuseSockets(dataDir), ignoreCase(dataDir), reportVirtiofs({ frsize: 4096 }));
+  endings.push(refuseSockets(dataDir), ignoreCase(dataDir), reportVirtiofs());
   const fact = lookAtDirectory(join(dataDir, 'data'));
   assert.match(judgeDirectory(fact).found, '2 MiB free');
   assert.match(JSON.stringify(judgeDisk(fact)), /cannot hold a Unix socket.*ignores case/);

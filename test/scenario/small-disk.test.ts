@@ -34,9 +34,9 @@ t.before.each(() => {
   [level, otherLevel, lines, directory] = ['ok', 'ok', [], makeTemporaryDirectory('small-disk')];
   const space = (path: string) => {
     if (path.startsWith(join(directory.path, 'other')))
-      return { bsize: 1 << 20, blocks: 1 << 19, bavail: FREE[otherLevel] };
+      return { frsize: 1 << 20, blocks: 1 << 19, bavail: FREE[otherLevel] };
     return path.startsWith(directory.path)
-      ? { bsize: 1 << 20, blocks: 1 << 20, bavail: FREE[level] }
+      ? { frsize: 1 << 20, blocks: 1 << 20, bavail: FREE[level] }
       : statfsSync(path);
   };
   Object.assign(fs, { statfsSync: space });

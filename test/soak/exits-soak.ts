@@ -1,4 +1,4 @@
-/** Exits a process with `ownThread` while that thread is in the code that aborts when it is interrupted: libsql and the HTTP parser. */
+/** Exits a process with `ownThread` while that thread is in the code that aborts when it is interrupted: the HTTP parser. */
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -133,7 +133,7 @@ export const HELP = `npm run soak -- <name> [options]
     --seconds N        how long a long job takes (60)
 
   exits          a program with ownThread calls process.exit() while jobs, calls and the page's requests are under way: it must end
-                 with its own exit code, and never abort. Run it on Node.js 20
+                 with its own exit code, and never abort.
     --runs N           how many exits (200)
 
   fan-out        one run calls its children, 10 at a time, through a kill and two deploys that change its code

@@ -1,6 +1,2 @@
-/** `Array.fromAsync`, which Node.js 20 lacks. */
-export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const found: Item[] = [];
-  for await (const item of items) found.push(item);
-  return found;
-}
+/** All items of an asynchronous iterable. */
+export const collect = Array.fromAsync;

@@ -185,7 +185,6 @@ const OF_STREAMS = [
   'core/hooks/topic-definition.ts',
   'core/kit/iso-time.ts',
   'core/kit/json-text.ts',
-  'core/kit/merged.ts',
   'core/kit/table-names.ts',
   'core/kit/text-cache.ts',
 ];

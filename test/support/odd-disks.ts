@@ -32,10 +32,10 @@ export function ignoreCase(folder: string): Undo {
   return () => void Object.assign(fs, { existsSync });
 }
 
-/** @param more  what `statfs` reports besides 2 MiB free of 1 GiB, in blocks of 4 KiB */
-export function reportVirtiofs(more: { readonly frsize?: number }): Undo {
+/** `statfs` reports 2 MiB free of 1 GiB, in blocks of 4 KiB */
+export function reportVirtiofs(): Undo {
   const { statfsSync } = fs;
-  const space = { type: 0x65735546, bsize: 1 << 20, blocks: 262_144, bavail: 512, ...more };
+  const space = { bsize: 1 << 20, blocks: 262_144, bavail: 512, frsize: 4096 };
   Object.assign(fs, { statfsSync: () => space });
   return () => void Object.assign(fs, { statfsSync });
 }

@@ -38,13 +38,11 @@ const BY_REASON = {
   ],
   'it has no branch for the past: a comment says that its ordinary path has to serve that too': [
     'core/events/tasks/task-record.ts',
-    'plugins/propagators/kafka/assigner.ts',
     'plugins/propagators/kafka/transactions.ts',
     'runtime/app/services/catalog/comparison.ts',
     'runtime/app/services/catalog/renamed-topics.ts',
     'runtime/events/storage/partition/verify-partition.ts',
   ],
-  'a public type has to keep a member that it had in 0.1.0': ['runtime/events/registry/formats/parsed-schema.ts'],
   'the ensemble is below every compat folder': [
     'core/ensemble/jute/extensions.ts',
     'runtime/ensemble/storage/data-directory.ts',

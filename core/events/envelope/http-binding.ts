@@ -9,7 +9,6 @@
 
 import { messageOf } from '../../kit/errors.ts';
 import { parseJson as readJson } from '../../kit/json-text.ts';
-import { merged } from '../../kit/merged.ts';
 import { decodeText, isEncoding, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, EventFormatError, isRecord, parseEvent, withoutNulls } from './envelope.ts';
 import { traceOf } from './trace-context.ts';
@@ -65,7 +64,7 @@ export function readHttpEvents(
 ): readonly (CloudEvent | { readonly type: string; readonly data: unknown })[] {
   const events = readBody(headers, body, plain);
   const trace = traceOf(headers);
-  return trace === null ? events : events.map((event) => ('traceparent' in event ? event : merged(event, trace)));
+  return trace === null ? events : events.map((event) => ('traceparent' in event ? event : { ...event, ...trace }));
 }
 
 function readBody(headers: HttpHeaders, body: Uint8Array, plain: PlainEvents): readonly (CloudEvent | PlainEvent)[] {

@@ -27,6 +27,5 @@ export function traceOf(
 export function withTraceOf(cause: CloudEvent, event: EventInit): EventInit {
   if (event.traceparent !== undefined) return event;
   const trace = traceOf(cause);
-  // With a spread, V8 would make a new shape for each event.
-  return trace === null ? event : Object.assign({}, event, trace);
+  return trace === null ? event : { ...event, ...trace };
 }

@@ -11,7 +11,6 @@ export interface RemovedRange {
   readonly end: number;
 }
 
-/** Other processes read it, so only add members. */
 export interface RetentionLoss {
   /** Markers of transactions have offsets too, so there may be fewer events. */
   readonly offsets: number;

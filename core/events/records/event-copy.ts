@@ -9,13 +9,6 @@ import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { dataTextOf, withoutText, withTextData } from '../envelope/text-data.ts';
 
-declare global {
-  interface String {
-    /** ECMAScript 2024, and in Node.js since 20; the types of 2023 do not have it. */
-    isWellFormed(): boolean;
-  }
-}
-
 /** Null when one of them would read back as something else. What is copied shares nothing that can be changed. */
 export function copyEvents(events: readonly CloudEvent[]): readonly CloudEvent[] | null {
   const copies: CloudEvent[] = [];

@@ -5,7 +5,6 @@
  * A round is named by its time, in base 36, so later ones sort last. A count would repeat after the restore of a backup.
  */
 
-import { merged } from '../../kit/merged.ts';
 import type { EventInit } from '../envelope/envelope.ts';
 
 /** Before any reprocess. */
@@ -25,5 +24,5 @@ export function timeOfRound(round: string): number {
 
 /** For an event that may keep its id. The later round of a pipeline before this one stays. */
 export function inRound<Event extends EventInit>(event: Event, round: string): Event {
-  return String(event.reprocessround ?? FIRST_ROUND) >= round ? event : merged(event, { reprocessround: round });
+  return String(event.reprocessround ?? FIRST_ROUND) >= round ? event : { ...event, reprocessround: round };
 }

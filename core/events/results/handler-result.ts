@@ -7,14 +7,13 @@
 
 import { clone } from '../../kit/clone.ts';
 import type { Dates } from '../../kit/lossless-json.ts';
-import { merged } from '../../kit/merged.ts';
 import { checkOptionNames } from '../../kit/option-names.ts';
 import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
 import { parseEntryChanges } from '../entries/entries.ts';
 import { packRecords, unpackRecords } from '../envelope/carried-record.ts';
 import { copyGiven } from '../envelope/data-copy.ts';
-import { type CloudEvent, EventFormatError, type EventInit, hasFields, isRecord } from '../envelope/envelope.ts';
+import { type CloudEvent, EventFormatError, hasFields, isRecord } from '../envelope/envelope.ts';
 import { jsonChangeIn } from '../envelope/json-change.ts';
 import { withTraceOf } from '../envelope/trace-context.ts';
 import { parseLabels } from '../labels/labels.ts';
@@ -74,7 +73,7 @@ export function checkResult(
   declaredIn(given, 'tasks', key);
   const result = entries === undefined ? effects : { entries, ...effects };
   const labels = declaredIn(given, 'labels', key);
-  const labelled = labels === undefined ? key.record : merged(key.record, { labels: parseLabels(labels) });
+  const labelled = labels === undefined ? key.record : { ...key.record, labels: parseLabels(labels) };
   const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage, key.by);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new RefusedError('the handler sets a timer, but has no onTimer');
@@ -218,9 +217,7 @@ export function parseEmitted(value: unknown, at: string): EmittedEvent {
   const { type } = given;
   if (typeof type !== 'string')
     throw new EventFormatError([`${at}.event.type: expected a string, found ${show(type)}`]);
-  // Use the plain spread if it has `type`: a field after it makes V8 create a shape for each event.
-  const own = { ...given };
-  const emitted = { topic, event: own.type === type ? (own as EventInit) : { ...own, type } };
+  const emitted = { topic, event: { ...given, type } };
   if (idFrom === undefined) return emitted;
   if (typeof idFrom !== 'string') throw new TypeError(`${at}.idFrom: expected a string, found ${show(idFrom)}`);
   return { idFrom, ...emitted };

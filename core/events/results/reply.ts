@@ -11,7 +11,6 @@
 
 import { messageOf } from '../../kit/errors.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
-import { merged } from '../../kit/merged.ts';
 import { checkOptionNames } from '../../kit/option-names.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
@@ -189,7 +188,7 @@ export function fingerprintIn(replyId: string): string | undefined {
 }
 
 export function asRequest<Event extends EventInit>(event: Event, replytopic: string, replyid: string): Event {
-  return merged(event, { replytopic, replyid });
+  return { ...event, replytopic, replyid };
 }
 
 /** Removes the request attributes from a delivery, and sets `replyId` if the reply goes to this topic. */
@@ -199,7 +198,7 @@ export function takeRequest(delivery: Delivery, replyTopic: string): Delivery {
   const isId = typeof replyid === 'string' && replyid.length <= ID_MAX;
   if (!isId || !String(replytopic).endsWith(replyTopicOf(''))) return delivery;
   const fingerprint = fingerprintIn(replyid);
-  const taken = replytopic === replyTopic ? merged(delivery, { event, replyId: replyid }) : { ...delivery, event };
+  const taken = replytopic === replyTopic ? { ...delivery, event, replyId: replyid } : { ...delivery, event };
   if (fingerprint === undefined) return taken;
   if (event.partitionkey !== fingerprint) return Object.assign(taken, { fingerprint });
   // The key has only brought the request and its duplicates to one partition.
@@ -240,7 +239,7 @@ export function withReplies(
   if (id === undefined && replies === undefined) return result;
   const all = laterReplies(replies);
   if (id !== undefined) all.push(repliesLater && reply === undefined ? { id, isLater: true } : replyOf(id, reply));
-  return all.length === 0 ? result : merged(result, { replies: all });
+  return all.length === 0 ? result : { ...result, replies: all };
 }
 
 /** A batch has no reply for each event, so its requests get one without a value. */
@@ -252,7 +251,7 @@ export function withBatchReplies(
   const all = laterReplies(replies);
   for (const { replyId: id, repliesLater } of deliveries)
     if (id !== undefined) all.push(repliesLater ? { id, isLater: true } : { id });
-  return all.length === 0 ? result : merged(result, { replies: all });
+  return all.length === 0 ? result : { ...result, replies: all };
 }
 
 const REPLY_PARTS = ['to', 'reply', 'error'];

@@ -15,7 +15,6 @@ import {
   written,
 } from '../../kit/fields.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
-import { merged } from '../../kit/merged.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { StandardIssue } from '../../kit/standard-schema.ts';
 import type { RunTaskSetting } from '../entries/run-kind.ts';
@@ -91,7 +90,7 @@ export function taskChangesOf(
     const { progress, resumes, request, eager } = setting;
     const parsed = parseSetting(at, setting);
     if (progress === undefined) {
-      const task = merged(parsed, identify(name, request));
+      const task = { ...parsed, ...identify(name, request) };
       if (resumes === true) return { name, task, resumes };
       return eager === true ? { name, task, isEager: true } : { name, task };
     }

@@ -48,31 +48,22 @@ function withoutSpaces(verbose: string): string {
 }
 
 function translate(pattern: string): string {
-  /** For each open group, whether it ignores case. Node.js 20 has no `(?i:…)`. */
-  const groups: boolean[] = [];
   return pattern.replace(TOKEN, (token) => {
-    const ignoresCase = groups.at(-1) === true;
-    if (token.startsWith('(')) groups.push(token === '(?i:' || ignoresCase);
-    if (token === ')') groups.pop();
-    if (token === '(?i:') return '(?:';
-    if (token.length > 1 && token.startsWith('[')) return translateClass(token, { ignoresCase });
+    if (token.length > 1 && token.startsWith('[')) return translateClass(token);
     // A possessive quantifier becomes a plain one.
     if (/^[*+?{].*\+$/.test(token)) return token.slice(0, -1);
-    if (ignoresCase && /^[a-z]$/i.test(token)) return `[${token}${otherCase(token)}]`;
     return translateToken(token);
   });
 }
 
-function translateClass(text: string, { ignoresCase }: { readonly ignoresCase: boolean }): string {
+function translateClass(text: string): string {
   const head = text.startsWith('[^') ? '[^' : '[';
   const tokens = text.slice(head.length, -1).match(CLASS_TOKEN) ?? [];
   const members = tokens.map((token, at) => {
     const isBesideShorthand = [tokens[at - 1], tokens[at + 1]].some((one) => SHORTHAND.test(one ?? ''));
     return token === '-' && isBesideShorthand ? '\\-' : translateToken(token);
   });
-  const letters = tokens.map((token) => (token.length === 1 ? token : ' ')).join('');
-  const others = ignoresCase ? (letters.match(/[a-z]-[a-z]|[a-z]/gi) ?? []).map(otherCase) : [];
-  return `${head}${members.join('').replace(/(?<!\\)-$/, '\\-')}${others.join('')}]`;
+  return `${head}${members.join('').replace(/(?<!\\)-$/, '\\-')}]`;
 }
 
 function translateToken(token: string): string {
@@ -80,8 +71,4 @@ function translateToken(token: string): string {
   if (/^\\0/.test(token)) return codeOf(Number.parseInt(token.slice(1), 8));
   // Both languages let you escape anything but a letter or a digit.
   return /^\\[^A-Za-z0-9]/.test(token) ? codeOf(token.codePointAt(1)) : (TRANSLATIONS[token] ?? token);
-}
-
-function otherCase(letters: string): string {
-  return letters === letters.toLowerCase() ? letters.toUpperCase() : letters.toLowerCase();
 }

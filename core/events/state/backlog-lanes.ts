@@ -108,9 +108,8 @@ function sharesEntry(a: RankedPlace, b: RankedPlace): boolean {
   return b.id === a.id + 1 && b.stamp === a.stamp + 1 && offsetOf(b) > 0 && sharesLane(a, b);
 }
 
-/** `%` is slow for numbers this large. */
 function offsetOf({ stamp }: RankedPlace): number {
-  return stamp - SPAN * Math.floor(stamp / SPAN);
+  return stamp % SPAN;
 }
 
 function bitOf(event: RankedPlace): number {

@@ -118,27 +118,14 @@ function isOverfull({ isLeaf, keys }: Page): boolean {
   return keys.length >= 4 && chars > PAGE_KEY_CHARS;
 }
 
-/** `splice` takes several times as long, because it allocates its result. */
 function insertEntry({ keys, refs, sums }: Page, index: number, key: string, ref: number | string): void {
-  for (let at = keys.length; at > index; at -= 1) {
-    keys[at] = keys[at - 1] as string;
-    refs[at] = refs[at - 1] as number | string;
-    sums[at] = sums[at - 1] as number | null;
-  }
-  keys[index] = key;
-  refs[index] = ref;
-  sums[index] = null;
+  keys.splice(index, 0, key);
+  refs.splice(index, 0, ref);
+  sums.splice(index, 0, null);
 }
 
 function removeEntry({ keys, refs, sums }: Page, index: number): void {
-  for (let at = index + 1; at < keys.length; at += 1) {
-    keys[at - 1] = keys[at] as string;
-    refs[at - 1] = refs[at] as number | string;
-    sums[at - 1] = sums[at] as number | null;
-  }
-  keys.pop();
-  refs.pop();
-  sums.pop();
+  for (const list of [keys, refs, sums]) list.splice(index, 1);
 }
 
 /** A page on the way from the root to a key, and the entry that leads on. */

@@ -77,7 +77,7 @@ export function judgeFeeder(facts: FeederFacts): Verdict {
   return hasLeft ? { type: 'waits', cause: CAUSES[condition](pipeline) } : PASSED;
 }
 
-/** Of a source in one process. Other processes ask for it, so only add members. */
+/** Of a source in one process. */
 export interface SourceReport {
   /** Why it stores nothing now, although it will bring the missed events later. Otherwise null. */
   readonly down: string | null;

@@ -14,8 +14,6 @@ export interface AttributeRules {
 const RESERVED =
   /^(?:specversion|id|source|type|time|subject|data|datacontenttype|dataschema|partitionkey|notbefore|expiresat)$/;
 
-const NOTHING = {};
-
 export function headerNames(): Field<readonly string[]> {
   const fault = (name: string): string | null =>
     RESERVED.test(attributeOf(name)) ? 'a header that is not named like an attribute of CloudEvents' : null;
@@ -45,8 +43,7 @@ export class Attributes {
     // The events of one request share its headers, but must not share an id.
     const isShared = id !== null && events.length > 1 && Object.hasOwn(copied, id);
     return events.map((received, index) => {
-      // Without the empty start, V8 would give each event a shape of its own.
-      const event = { ...NOTHING, ...received, ...copied };
+      const event = { ...received, ...copied };
       const partitionkey = this.#valueOf(event, 'key');
       const ownId = received.id === undefined ? this.#valueOf(event, 'id') : '';
       if (partitionkey !== '') Object.assign(event, { partitionkey });

@@ -6,7 +6,7 @@
  * Source: CloudEvents specification 1.0.2, "HTTP 1.1 Web Hooks for Event Delivery", sections 3 and 4.
  */
 
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { type EventInit, HttpEventError, messageOf, readHttpEvents, type StepContext } from 'threadkeeper/plugin';
 import { type AttributeRules, Attributes } from './attributes.ts';
@@ -136,7 +136,7 @@ function tokensIn({ authorization = '' }: IncomingHttpHeaders, url: string): rea
 }
 
 function digest(text: string): Buffer {
-  return createHash('sha256').update(text).digest();
+  return hash('sha256', text, 'buffer');
 }
 
 function allow({ headers }: IncomingMessage, response: ServerResponse): void {

@@ -45,8 +45,7 @@ export function lineReader(options: LineOptions, log: PluginLog): ReadLines {
   const withKey = (event: EventInit | UndecodedEvent, source: string): EventInit | UndecodedEvent => {
     if (key === null || event instanceof UndecodedEvent) return event;
     const partitionkey = keyAt(event, key);
-    // With a spread, V8 would make a new shape for each event.
-    if (partitionkey !== null) return Object.assign(event, { partitionkey });
+    if (partitionkey !== null) return { ...event, partitionkey };
     if (!hasWarned)
       log.warn(`${source}: a line has no ${key} to take its key from; such lines are published without it`);
     hasWarned = true;

@@ -6,7 +6,7 @@
  * mark at its beginning names its encoding.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
 import { encodingFrom, hasCode } from 'threadkeeper/plugin';
 import { type Line, LineSplitter, showsEncoding } from './line-splitter.ts';
@@ -211,5 +211,5 @@ export function identityOf({ dev, ino }: { readonly dev: bigint; readonly ino: b
 }
 
 function printOf(bytes: Buffer): string {
-  return createHash('sha256').update(bytes).digest('base64url').slice(0, 8);
+  return hash('sha256', bytes, 'base64url').slice(0, 8);
 }

@@ -1,6 +1,6 @@
 /** Reads a file into rows with their times. Errors name the file and the line. */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { decodeText, messageOf, parseJson } from 'threadkeeper/plugin';
@@ -52,7 +52,7 @@ export async function readTimedRows(
   const bytes = await readFile(path);
   try {
     const rows = timedRows(bytes, path, { ...reading, warn: (problem) => warn(`${path}, ${problem}`) });
-    return { rows, digest: createHash('sha256').update(bytes).digest('base64url') };
+    return { rows, digest: hash('sha256', bytes, 'base64url') };
   } catch (cause) {
     throw new Error(`${path}: ${messageOf(cause)}`, { cause });
   }

@@ -204,6 +204,5 @@ interface ReplayMark {
 
 function replayedEvent({ event, offset }: RecordedEvent, { topic, partition, ids, run }: ReplayMark): EventInit {
   const id = ids === 'same' ? event.id : `${event.id}~${run}`;
-  // With a spread, V8 would make a new shape for each event.
-  return Object.assign({}, event, { id, replayof: `${topic}/${partition}/${offset}` });
+  return { ...event, id, replayof: `${topic}/${partition}/${offset}` };
 }

@@ -17,7 +17,7 @@
  * Bound: an event that is repeated more than `WINDOW` offsets, or `TIMED_MS`, after it was handled is handled again.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { type Delivery, emitIdOf, type StepContext } from 'threadkeeper/plugin';
 import { CLAIM_PART, continuesOldRows } from '../../compat/handlers/old-sql-rows.ts';
 import type { SqlDatabase, SqlStatement } from './connection.ts';
@@ -249,5 +249,5 @@ function withBigInts(_name: string, value: unknown): unknown {
 
 /** Hex, because some databases compare strings without regard to case. */
 function digestOf(text: string): string {
-  return createHash('sha256').update(text).digest('hex').slice(0, 24);
+  return hash('sha256', text).slice(0, 24);
 }

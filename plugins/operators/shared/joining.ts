@@ -154,7 +154,7 @@ export class Joining<Payload> {
     const dueMs = this.#values.firstMs(state) + withinMs + 1;
     const timeMs = unmatched === 'none' ? Infinity : this.#values.firstAloneMs(state);
     const pending = { timeMs, fromMs: timeMs };
-    // A definition asks after each event, and one literal is several times faster than a spread.
+    // A definition asks after each event, and one literal is faster than a spread.
     const { outOfOrderMs, idleMs, newestMs, atMs, freeMs, finalMs } = reading;
     return {
       outOfOrderMs,

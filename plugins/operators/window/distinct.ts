@@ -1,6 +1,6 @@
 /** The aggregate `distinct`: an exact count of different values. Each value is a piece, and the window's entry has their number. */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { canonicalJson } from '../../../core/kit/json-text.ts';
 import type { Pieces, SetId } from './pieces.ts';
 import { type Spilled, spilling } from './spilling.ts';
@@ -13,7 +13,7 @@ export function distinctPiece(value: unknown): string | undefined {
   if (value === undefined || value === null || value === '') return undefined;
   const text = canonicalJson(value);
   // No JSON begins with #.
-  return text.length <= CHARS_MAX ? text : `#${createHash('sha256').update(text).digest('base64url')}`;
+  return text.length <= CHARS_MAX ? text : `#${hash('sha256', text, 'base64url')}`;
 }
 
 export const DISTINCT = spilling<string, Spilled>({

@@ -13,7 +13,7 @@ import type { ProcessAddress } from '../../kit/admin/admin-sockets.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
-import type { Config, RunningConfig } from '../../pipelines/base/config/pipeline-config.ts';
+import type { Config } from '../../pipelines/base/config/pipeline-config.ts';
 import { openControlSocket } from '../api/sockets/control-socket.ts';
 import type { Connect } from '../assembly/parts/ensemble-part.ts';
 import type { RunningPorts, StartContext } from '../assembly/parts/part.ts';
@@ -53,7 +53,7 @@ export interface StartOptions {
   /** Called once the ensemble is ready. Pipelines start after it resolves. */
   readonly onReady?: (ready: ReadyReport) => void | Promise<void>;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
-  readonly onRunning?: (config: RunningConfig, ports: RunningPorts) => void | Promise<void>;
+  readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
 }
 
 const START_OPTIONS = ['config', 'file', 'flags', 'env', 'cwd', 'pipelines', 'log', 'signal', 'onReady', 'onRunning'];

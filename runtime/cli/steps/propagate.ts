@@ -12,7 +12,6 @@ import type { TopicReader } from '../../../core/hooks/topic-access.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import { planOwners } from '../../../core/kit/placement/partition-owners.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
-import { anySignal } from '../../kit/shared-abort.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { readCompletedEvents } from '../base/input-events.ts';
 import { printLine } from '../base/printing.ts';
@@ -80,7 +79,7 @@ async function deliver(
 ): Promise<readonly Delivery[]> {
   const late = new AbortController();
   const inTime = new AbortController();
-  clock.wait(DELIVERY_MS_MAX, anySignal([inTime.signal, signal])).then(
+  clock.wait(DELIVERY_MS_MAX, AbortSignal.any([inTime.signal, signal])).then(
     () => late.abort(),
     () => undefined, // delivered in time
   );

@@ -6,7 +6,7 @@
 
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import { checkOptionNames } from '../../../core/kit/option-names.ts';
-import { anySignal, withAnySignal } from '../../kit/shared-abort.ts';
+import { withAnySignal } from '../../kit/shared-abort.ts';
 import type { TransactionOp } from '../requests/transaction.ts';
 import { type Hold, runWithHold } from './hold.ts';
 import type { InterProcessLock } from './inter-process-lock.ts';
@@ -128,7 +128,7 @@ class HoldOfAll implements MultiHold {
 
   constructor(holds: readonly Hold[]) {
     this.holds = holds;
-    this.signal = anySignal(holds.map(({ signal }) => signal));
+    this.signal = AbortSignal.any(holds.map(({ signal }) => signal));
   }
 
   get isHeld(): boolean {

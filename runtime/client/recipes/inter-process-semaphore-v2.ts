@@ -11,7 +11,7 @@ import { leaseVerdict } from '../../../core/client/recipes/lock-rule.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { baseName } from '../../../core/kit/path.ts';
-import { anySignal, sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
+import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { childOf } from '../requests/path.ts';
 import { type Hold, runWithHold, SharedHold, ZnodeHold } from './hold.ts';
@@ -133,7 +133,7 @@ export class InterProcessSemaphoreV2 {
     for (;;) {
       const turn = await this.#mutex.acquire({ signal: until });
       try {
-        const leases = await this.#take(count, anySignal([until, turn.signal]));
+        const leases = await this.#take(count, AbortSignal.any([until, turn.signal]));
         if (leases !== null) return leases;
       } catch (error) {
         // The mutex was lost while waiting, so another client may be acquiring leases: join the line again.

@@ -16,7 +16,7 @@ import type { Observable } from 'rxjs';
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
-import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
+import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { isClosing } from '../session/session-states.ts';
 import type { Hold, ZnodeHold } from './hold.ts';
@@ -188,7 +188,7 @@ export class LeaderLatch {
   /** Until it is lost, or the latch is closed. */
   async #lead(hold: ZnodeHold): Promise<void> {
     this.#leadership.set(hold);
-    await untilAborted(anySignal([hold.signal, this.#closing.signal]));
+    await untilAborted(AbortSignal.any([hold.signal, this.#closing.signal]));
     hold.revoke();
     this.#leadership.set(null);
   }

@@ -8,7 +8,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { checkOptionNames } from '../../../core/kit/option-names.ts';
-import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
+import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { isClosing } from '../session/session-states.ts';
 import type { Hold } from './hold.ts';
@@ -188,7 +188,7 @@ export class LeaderSelector {
     this.#leadership = leadership;
     this.#interrupting = sharedAbort();
     try {
-      const until = anySignal([leadership.signal, this.#interrupting.signal, signal]);
+      const until = AbortSignal.any([leadership.signal, this.#interrupting.signal, signal]);
       await this.#inside.run(leadership, () => this.#work(leadership, until));
     } catch (error) {
       if (!isAbort(error, leadership.signal, this.#interrupting.signal, signal)) this.#tell(error);

@@ -11,7 +11,6 @@ import { type MigrationMark, type MigrationVerdict, nextStep } from '../../../co
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { checkOptionNames } from '../../../core/kit/option-names.ts';
-import { anySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { writeOnce } from '../requests/exactly-once.ts';
 import { childOf } from '../requests/path.ts';
@@ -125,7 +124,7 @@ export class Migrations {
 
   async #runAll(hold: Hold, signal: AbortSignal | undefined): Promise<readonly string[]> {
     const ended: string[] = [];
-    const until = signal === undefined ? hold.signal : anySignal([hold.signal, signal]);
+    const until = signal === undefined ? hold.signal : AbortSignal.any([hold.signal, signal]);
     for (;;) {
       until.throwIfAborted();
       const marks = await this.#marks(signal);

@@ -6,6 +6,7 @@
 import { REGISTRY_CODES, RegistryError } from '../../../core/events/registry/registry-error.ts';
 import { fieldsOf, sourceIn } from '../../../core/events/registry/registry-input.ts';
 import type { SchemaSource } from '../../../core/events/registry/registry-state.ts';
+import { format4Decoders } from './formats/old-records.ts';
 import type { ParsedSchema } from './formats/parsed-schema.ts';
 import { parseSchema } from './parse-schema.ts';
 import type { RegistryApi } from './registry-api.ts';
@@ -42,7 +43,7 @@ export async function fetchSchema(
     return { source, parsed };
   };
   const text = await fetchAs('');
-  if (text.source.schemaType !== 'PROTOBUF' || text.parsed.decodeFormat4 === undefined) return text;
+  if (text.source.schemaType !== 'PROTOBUF' || !format4Decoders.has(text.parsed)) return text;
   return await fetchAs('?format=serialized').catch((error: unknown) => {
     // A schema with a group can be read only as text.
     if (isFinal(error)) return text;

@@ -9,7 +9,7 @@
  * Unlike a port or a file in the data directory, this needs no configuration and works in memory too.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, realpathSync, unlinkSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -62,7 +62,7 @@ export function socketPathOf(address: ProcessAddress, serial: number): string {
 
 /** A name in this user's socket directory that stands for a longer path. On Windows, it names a pipe. */
 export function shortPathOf(path: string): string {
-  return pathOf(createHash('sha256').update(path).digest('base64url').slice(0, 16));
+  return pathOf(hash('sha256', path, 'base64url').slice(0, 16));
 }
 
 /** Creates the directory, and removes the sockets that killed processes have left. @throws Error if others can open the directory */

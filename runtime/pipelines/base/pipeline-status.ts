@@ -105,7 +105,7 @@ export interface SinkStatus {
   readonly signs?: HealthSigns;
 }
 
-/** @internal What the findings need to know beyond the counts. Other processes read it, so only add members. */
+/** @internal What the findings need to know beyond the counts. */
 export interface HealthSigns {
   /** Absent unless the handler is a job or a workflow. */
   readonly runNoun?: 'job' | 'run';

@@ -43,7 +43,6 @@ import type { UncommittedKeys } from '../../../core/events/state/uncommitted-key
 import type { EndedTask } from '../../../core/events/tasks/task-record.ts';
 import { tenantOf } from '../../../core/events/tenants/lane.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
-import { merged } from '../../../core/kit/merged.ts';
 import { logFailure } from '../../events/shared/pipeline-log.ts';
 import { logRetry } from '../../events/shared/retry-log.ts';
 import { instantOf, type Seams } from '../../events/shared/seams.ts';
@@ -257,7 +256,7 @@ export class Executor implements RunSource, CommitListener {
         this.#refuseStart(next);
         continue;
       }
-      if (this.#isUncertain(next)) next.delivery = merged(next.delivery, { isUncertain: true } as const);
+      if (this.#isUncertain(next)) next.delivery = { ...next.delivery, isUncertain: true };
       const ended = next.kind.taskOf ? this.#ended : null;
       if (
         gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.totals.out, this.#now.elapsedMs) ===

@@ -14,7 +14,6 @@ import { deadLetterTopicOf, stateTopicOf } from '../../../core/events/topics/nam
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { StepContext } from '../../../core/hooks/steps.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
-import { merged } from '../../../core/kit/merged.ts';
 import { backedUpReply } from '../../events/shared/backed-up-reply.ts';
 import { reportingWait } from '../../kit/plugin-phases.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
@@ -306,10 +305,13 @@ function generatorContextOf(
     faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
     request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
       const { name } = requests.replierOf(topic.name, options.pipeline, config.name).config;
-      const reply = requests.ask(
-        event,
-        merged(options, { pipeline: name, topic: topic.name, send, isRelayed: true as const }),
-      );
+      const reply = requests.ask(event, {
+        ...options,
+        pipeline: name,
+        topic: topic.name,
+        send,
+        isRelayed: true as const,
+      });
       return await backedUpReply(reply, options, untilBackedUp);
     },
     untilBackedUp,

@@ -14,7 +14,6 @@ import { topicsOfTables } from '../../../core/events/tables/settings.ts';
 import type { BrokerGroups, EventLogAccess, Restore } from '../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
 import type { ZnodeSource } from '../../../core/hooks/znode-definition.ts';
-import { merged } from '../../../core/kit/merged.ts';
 import { NoticeBoard } from '../../events/shared/notice-board.ts';
 import { namedLog } from '../../events/shared/pipeline-log.ts';
 import { instantOf, type Seams, systemClock } from '../../events/shared/seams.ts';
@@ -336,7 +335,7 @@ export class RunningPipelines {
       sent = this.#complete(target.name, [request]);
       await this.#publish(target, sent);
     };
-    const reply = await requests.ask(event, merged(options, { topic, send, sent: () => sent[0] }));
+    const reply = await requests.ask(event, { ...options, topic, send, sent: () => sent[0] });
     if (this.services.sharing !== null)
       for (const { config } of requests.handling(topic)) await this.untilKept(config.name, options.signal);
     return reply;

@@ -8,7 +8,7 @@
  * process has handled is answered here, and never published. duplicates.ts finds the others.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { type CloudEvent, type EventInit, keyOf } from '../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../core/events/envelope/key-selection.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
@@ -460,7 +460,7 @@ function digestOf({ type, partitionkey, data, data_base64: base64 = '', datacont
 }
 
 function hashOf(text: string): string {
-  return createHash('sha256').update(text).digest('base64url').slice(0, FINGERPRINT_LENGTH);
+  return hash('sha256', text, 'base64url').slice(0, FINGERPRINT_LENGTH);
 }
 
 /** The handler of `order: 'key'` replies in the name of the pipeline that it was split from. */

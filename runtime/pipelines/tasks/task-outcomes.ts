@@ -17,7 +17,6 @@ import {
 } from '../../../core/events/tasks/task-record.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 import type { WorkAccount } from '../../../core/kit/memory-budget.ts';
-import { merged } from '../../../core/kit/merged.ts';
 import { TransientMap, TransientSet } from '../../../core/kit/transient-map.ts';
 import { instantOf } from '../../events/shared/seams.ts';
 import { threadBudget } from '../../kit/thread-memory.ts';
@@ -113,7 +112,7 @@ export class TaskOutcomes implements CommitPart {
     const { clock, records, isCommitDeferred } = this.#options;
     const checkpoint = given.type === 'failed' && records.checkpointOf(ready);
     const end = withEarlierCalls(checkpoint ? { ...given, checkpoint } : given, ready);
-    const task = Object.assign(merged(ready, progress), { dueMs: Math.floor(clock.now()) });
+    const task = { ...ready, ...progress, dueMs: Math.floor(clock.now()) };
     // After a crash, we commit the outcome before we call `onTask`, because `onTask` may have caused the crash.
     const pending = ready.started === undefined ? this.offer(task) : null;
     // A stored task may have taken hours, so a crash should not lose its outcome.

@@ -1,5 +1,5 @@
 /**
- * OpenWorkflow on SQLite, as a side of the `commits` benchmark. It needs Node.js 22.13. As shipped, its worker and its callers poll, so
+ * OpenWorkflow on SQLite, as a side of the `commits` benchmark. As shipped, its worker and its callers poll, so
  * each run takes a second. Here the caller wakes the worker, and reads the result as soon as the run has returned.
  */
 

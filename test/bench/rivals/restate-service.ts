@@ -12,15 +12,6 @@ interface Context {
   objectSendClient(object: { name: string }, key: string): Record<'run' | 'fire', (...args: unknown[]) => void>;
 }
 
-// The SDK needs it, and Node.js 20 lacks it.
-if (!('withResolvers' in Promise)) Object.assign(Promise, { withResolvers });
-
-function withResolvers(): object {
-  const settlers = {};
-  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
-  return { promise, ...settlers };
-}
-
 const [installDir = '', port = ''] = process.argv.slice(2);
 const restate = createRequire(`${installDir}/`)('@restatedev/restate-sdk');
 const COUNTER = { name: 'counter' };

@@ -23,7 +23,7 @@ function doAs(order: unknown): unknown {
       for (;;) Atomics.wait(NEVER, 0, 0, 10);
     case 'eat': {
       const eaten: unknown[] = [];
-      // Bit by bit, as leaks go. Memory that runs out inside one built-in call ends the whole process on Node.js 24.
+      // Bit by bit, as leaks go. Memory that runs out inside one built-in call may end the whole process.
       for (;;) eaten.push({ eaten: [eaten.length] });
     }
     case 'exit':

@@ -1,6 +1,6 @@
 /** The globals and built-in modules of a simulated thread. Whatever could reach the real machine is simulated, or refuses. */
 
-import * as asyncHooks from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import * as crypto from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
@@ -40,7 +40,7 @@ export function surroundingsOf(thread: WorldThread): Surroundings {
   const own = { ...timers, ...clocks, ...refusing, process, console, crypto: random };
   const modules: Surroundings['replaced'] = {
     ...Object.fromEntries(REFUSED.map((name) => [`node:${name}`, () => refusingModule(name)])),
-    'node:async_hooks': () => asyncHooksOf(thread),
+    'node:async_hooks': () => ({ AsyncLocalStorage, AsyncResource }),
     'node:crypto': () => ({ ...crypto, ...random, default: undefined }),
     'node:fs': () => fsOf(thread),
     'node:fs/promises': () => thread.load<{ promises: object }>('node:fs').promises,
@@ -165,17 +165,6 @@ function osOf({ computer }: WorldThread): object {
     loadavg: () => [0, 0, 0],
     networkInterfaces: () => ({}),
   };
-}
-
-/** Before Node.js 24, every storage that was ever used would slow each promise of later seeds. */
-function asyncHooksOf(thread: WorldThread): object {
-  class AsyncLocalStorage extends asyncHooks.AsyncLocalStorage<unknown> {
-    constructor() {
-      super();
-      thread.onEnd(() => this.disable());
-    }
-  }
-  return { AsyncLocalStorage, AsyncResource: asyncHooks.AsyncResource };
 }
 
 function workerThreadsOf(thread: WorldThread): object {

@@ -87,7 +87,7 @@ class Calls {
     this.#node(path, 'statfs');
     const { capacityBytes, freeBytes } = this.#disk;
     const [blocks, bavail] = [capacityBytes, freeBytes].map((bytes) => Math.floor(bytes / BLOCK_BYTES));
-    return { type: 0xef53, bsize: BLOCK_BYTES, blocks, bfree: bavail, bavail };
+    return { type: 0xef53, frsize: BLOCK_BYTES, blocks, bfree: bavail, bavail };
   }
 
   readdir(path: Path, { withFileTypes = false } = {}): unknown[] {

@@ -113,11 +113,8 @@ function newRecord({ kind, acl, dataLength, session }: NewZnode): ZnodeRecord {
   return { exists: true, version: 0, cversion: 0, aversion: 0, childCount: 0, dataLength, kind, owner, acl };
 }
 
-// Field by field, like `prepareSetData`.
 function withNewChild(parent: ZnodeRecord): ZnodeRecord {
-  const { exists, version, aversion, dataLength, kind, owner, acl } = parent;
-  const cversion = nextVersion(parent.cversion);
-  return { exists, version, cversion, aversion, childCount: parent.childCount + 1, dataLength, kind, owner, acl };
+  return { ...parent, cversion: nextVersion(parent.cversion), childCount: parent.childCount + 1 };
 }
 
 function isSequential(flags: number): boolean {
@@ -177,9 +174,7 @@ export function prepareSetData(request: SetDataRequest, { requester, records, ru
   requireVersion(request.version, record.version);
 
   const version = nextVersion(record.version);
-  const { exists, cversion, aversion, childCount, kind, owner, acl } = record;
-  // Field by field: this runs for every write, and a spread took a tenth of the leader's time.
-  records.set(path, { exists, version, cversion, aversion, childCount, dataLength, kind, owner, acl });
+  records.set(path, { ...record, version, dataLength });
   return { type: OpCode.setData, path, data, version };
 }
 

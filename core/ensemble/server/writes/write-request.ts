@@ -34,7 +34,7 @@ export type WriteRequest =
 
 type Read = (reader: JuteReader) => WriteRequest;
 
-/** Field by field: in Node.js 20, a spread after another field takes longer than reading the request. */
+/** Field by field: a spread after another field takes longer than reading the request. */
 function readSetData(reader: JuteReader): WriteRequest {
   const { path, data, version } = readSetDataRequest(reader);
   return { type: OpCode.setData, path, data, version };

@@ -9,7 +9,7 @@
  * which a browser lets no other origin send without a CORS response from us. Without a password, that origin must be loopback too.
  */
 
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
 import { isLoopback } from '../../../kit/loopback.ts';
 
 export interface PageHead {
@@ -86,7 +86,7 @@ function loginOf(authorization: string, password: string): { readonly user: stri
 
 /** Compares in constant time. */
 function isSame(given: string, password: string): boolean {
-  const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
+  const digest = (text: string): Buffer => hash('sha256', text, 'buffer');
   return timingSafeEqual(digest(given), digest(password));
 }
 

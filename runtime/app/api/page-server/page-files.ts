@@ -3,7 +3,7 @@
  * compressed at its first request, and kept.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -113,14 +113,14 @@ export function pageFile(path: string): PageFile | null {
   const source = SOURCES.get(path);
   if (source === undefined) return null;
   const bytes = source.read();
-  const tag = `"${createHash('sha256').update(bytes).digest('base64url').slice(0, 16)}"`;
+  const tag = `"${hash('sha256', bytes, 'base64url').slice(0, 16)}"`;
   const file = { type: source.type, bytes, gzip: gzipSync(bytes), tag };
   files.set(path, file);
   return file;
 }
 
 function hashSource(script: string): string {
-  return `'sha256-${createHash('sha256').update(script).digest('base64')}'`;
+  return `'sha256-${hash('sha256', script, 'base64')}'`;
 }
 
 function fileNameOf(name: string): string {

@@ -3,7 +3,7 @@
  * compared by the text of its functions, which lacks what they call. So the owner also says whether its own files have changed.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -58,7 +58,7 @@ function codeOf({ config, directory }: Handlers): readonly HandlerCode[] {
     const file = inline === undefined ? use : inline.handlerFile;
     const files = file !== undefined && isPath(file) ? digestsFrom(urlOf(file, directory)) : [];
     const parts = files.length > 0 ? files.map(([, digest]) => digest) : (inline?.functions ?? [use]);
-    return { pipeline, files, digest: createHash('sha256').update(parts.join()).digest('base64') };
+    return { pipeline, files, digest: hash('sha256', parts.join(), 'base64') };
   });
 }
 

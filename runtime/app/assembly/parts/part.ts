@@ -1,7 +1,7 @@
 /** What the parts of a runtime have in common. runtime-parts.ts lists them. */
 
 import type { Log } from '../../../kit/logger.ts';
-import type { Config, RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { PluginApps } from '../../../pipelines/base/plugins/plugin-apps.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { LoadedConfig } from '../../config/load.ts';
@@ -41,7 +41,7 @@ export interface StartContext {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
-  readonly onRunning?: (config: RunningConfig, ports: RunningPorts) => void | Promise<void>;
+  readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
   /** Makes it a stand-in (stand-in.ts). Called when a guest with pipelines wants the data directory. */
   readonly onClaim?: (() => void) | undefined;
   /** Waits until the ensemble can be used. Default: no wait. */

@@ -5,7 +5,7 @@ import { refuseLosses } from '../../../../core/events/envelope/json-change.ts';
 import type { PipelinesReport } from '../../../ensemble/replicas.ts';
 import { pipelineSeams, type Seams } from '../../../events/shared/seams.ts';
 import type { BrokerLags } from '../../../events/topics.ts';
-import type { Config, RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { AppTables } from '../../../tables/app-tables.ts';
 import type { LiveConfig } from '../../config/live/live-config.ts';
@@ -183,7 +183,7 @@ export class PipelinesPart implements Part {
         apps.connect();
         await topics.places.follow(pipelines);
         const opened = await ports.open(config.ensemble);
-        await options.onRunning?.(config as RunningConfig, opened);
+        await options.onRunning?.(config, opened);
       },
     });
   }

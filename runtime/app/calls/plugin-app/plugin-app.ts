@@ -45,12 +45,10 @@ import { AppGate } from './app-gate.ts';
 type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
 /** Beside `close`, these are only for `runsOf`. */
 type HiddenCall = 'close' | `peek${string}` | 'pauseAbsent' | 'removeRuns' | `commandRun${string}`;
-/** Every app has these, but a user's fake need not. */
-type OptionalCall = 'advanceTime' | 'historyOf' | 'backfill' | 'read' | 'query' | 'query$';
 
 // `core` cannot import these types, so it declares the interface without members.
 declare module '../../../../core/hooks/define.ts' {
-  interface PluginApp extends Omit<AppOfPlugin, HiddenCall | OptionalCall>, Partial<Pick<AppOfPlugin, OptionalCall>> {}
+  interface PluginApp extends Omit<AppOfPlugin, HiddenCall> {}
 }
 
 /** What a runtime or a test topology gives to the apps of its plugins. */

@@ -27,7 +27,6 @@ import {
   writeEvents,
 } from '../../../../core/hooks/topic-definition.ts';
 import { isoTime } from '../../../../core/kit/iso-time.ts';
-import { merged } from '../../../../core/kit/merged.ts';
 import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { TransientSet } from '../../../../core/kit/transient-map.ts';
 import type { ObservableClient } from '../../../client/observable-client.ts';
@@ -462,8 +461,8 @@ function identified(events: readonly EventInit[]): readonly EventInit[] {
   const now = isoTime(wallMs());
   const identify = (event: EventInit) => {
     const id = event?.id ?? randomUUID();
-    if (event?.time != null) return merged(event, { id });
-    return merged(event, takesFilledTime(event ?? {}) ? { id, time: now, filledtime: now } : { id, time: now });
+    if (event?.time != null) return { ...event, id };
+    return { ...event, ...(takesFilledTime(event ?? {}) ? { id, time: now, filledtime: now } : { id, time: now }) };
   };
   return events.map((event) => keepingText(event, identify));
 }

@@ -9,7 +9,7 @@
  * dozen moments, however many there are. Every name ends with the hash of its object.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { PartitionEnd } from '../backup/moment.ts';
 import { BackupError, isInside } from '../directory/folder.ts';
@@ -265,7 +265,7 @@ function sharedBlocks(blocks: readonly Block[], others: readonly Block[]): numbe
 }
 
 function hashOf(body: Buffer): string {
-  return createHash('sha256').update(body).digest('hex').slice(0, 32);
+  return hash('sha256', body).slice(0, 32);
 }
 
 function padded(number: number): string {

@@ -9,7 +9,7 @@
  * manifest of a complete one, so that no later run overwrites what the process writes there.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isSystemError } from '../../../../core/kit/errors.ts';
@@ -66,7 +66,7 @@ export function readManifest(folder: string): Manifest | null {
 }
 
 export function piecePath(folder: string, path: string, keptBytes: number): string {
-  return join(folder, PARTIAL_FOLDER, `${createHash('sha256').update(path).digest('hex')}.${keptBytes}`);
+  return join(folder, PARTIAL_FOLDER, `${hash('sha256', path)}.${keptBytes}`);
 }
 
 /** Makes the new backup count. Its pieces must be synced, and the folder locked. */

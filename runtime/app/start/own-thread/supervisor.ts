@@ -16,7 +16,6 @@ import { forwardLog, isHostLog, type Log, writeLog } from '../../../kit/logger.t
 import { startOwnTimer } from '../../../kit/own-handles.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { wholeProcess } from '../../../kit/whole-process.ts';
-import type { RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { AppOptions, Place } from '../define-app/definition.ts';
 import type { Succession } from '../join/succession.ts';
 import { appModuleOf } from './app-module.ts';
@@ -205,7 +204,7 @@ export class Supervisor {
     return {
       onReady: (ready) => call(() => options().onReady?.(ready)),
       // A configuration has functions, so it cannot cross threads. This thread has loaded the same one.
-      onRunning: (ports) => call(() => options().onRunning?.(succession.start.loaded.config as RunningConfig, ports)),
+      onRunning: (ports) => call(() => options().onRunning?.(succession.start.loaded.config, ports)),
     };
   }
 

@@ -22,7 +22,7 @@ import {
 } from './messages.ts';
 import { haltThread, readStdin } from './thread-process.ts';
 
-/** Under load, Node.js 24 would let it grow to 192 MiB, nearly all of it garbage. */
+/** Under load, Node.js would let it grow to 192 MiB, nearly all of it garbage. */
 const YOUNG_MIB = 24;
 const PING_MS = 500;
 

@@ -1,7 +1,7 @@
 /**
  * The whole process, as the app's thread reaches it: both sides of kit/whole-process.ts.
  *
- * When the process exits, Node.js interrupts each thread wherever it is. Inside libsql or the HTTP parser, that aborts the process.
+ * When the process exits, Node.js interrupts each thread wherever it is. Inside the HTTP parser, that aborts the process.
  * So the main thread first halts the app's thread between two callbacks:
  *
  *     1. The main thread's listener of `exit` posts a message, and blocks.

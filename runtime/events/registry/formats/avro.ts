@@ -8,7 +8,7 @@ import { jsonIn } from '../../shared/znodes.ts';
 import { asJavaPrints, unescapeNames } from './avro-names.ts';
 import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
 import { fromAvro, toAvro } from './avro-values.ts';
-import { withoutLength } from './old-records.ts';
+import { format4Decoders, withoutLength } from './old-records.ts';
 import { OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
 
 /** What a reader of each kind accepts besides its own. */
@@ -36,7 +36,6 @@ class AvroSchema implements ParsedSchema {
   readonly canonical: string;
   readonly normalized: string;
   readonly outdated: string | undefined;
-  readonly decodeFormat4: ParsedSchema['decodeFormat4'];
   readonly #type: AvroType;
   /** Confluent's serializers write the bytes of such a schema as they are, without Avro's length prefix. */
   readonly #isBytes: boolean;
@@ -48,7 +47,7 @@ class AvroSchema implements ParsedSchema {
     if (invalidNames.length > 0) this.outdated = `invalid name: ${JSON.stringify(invalidNames[0])}`;
     this.#type = type;
     this.#isBytes = kindOf(type) === 'bytes';
-    if (this.#isBytes) this.decodeFormat4 = (payload) => this.decode(withoutLength(type, payload));
+    if (this.#isBytes) format4Decoders.set(this, (payload) => this.decode(withoutLength(type, payload)));
   }
 
   problemsReading(writer: ParsedSchema): readonly string[] {

@@ -9,17 +9,20 @@ import { recordToWrite } from '../../../../core/events/envelope/passed-record.ts
 import type { AvroType } from './avro-types.ts';
 import type { ParsedSchema } from './parsed-schema.ts';
 
+/** Has only the schemas whose payloads differed from the standard. */
+export const format4Decoders = new WeakMap<ParsedSchema, ParsedSchema['decode']>();
+
 export function decode(event: CloudEvent, schema: ParsedSchema, payload: Buffer): unknown {
-  return looksLikeFormat4(event, schema) ? schema.decodeFormat4?.(payload) : schema.decode(payload);
+  return looksLikeFormat4(event, schema) ? format4Decoders.get(schema)?.(payload) : schema.decode(payload);
 }
 
 export function marked(event: CloudEvent, schema: ParsedSchema): CloudEvent {
-  return schema.decodeFormat4 === undefined ? event : { ...event, wireformat: 'confluent' };
+  return format4Decoders.has(schema) ? { ...event, wireformat: 'confluent' } : event;
 }
 
 /** Other programs write `ce_` headers too, but only we name the kind of a value, and only of one that we wrote. */
 export function looksLikeFormat4(event: CloudEvent, schema: ParsedSchema): boolean {
-  if (schema.decodeFormat4 === undefined || event.wireformat !== undefined) return false;
+  if (!format4Decoders.has(schema) || event.wireformat !== undefined) return false;
   const headers = new Map(recordToWrite(event).headers);
   return typesIn(headers.get(TYPES)?.toString()).get('data') === 'bytes' && !headers.has(CONTENT_TYPE);
 }

@@ -24,8 +24,6 @@ export interface ParsedSchema {
   problemsReading(writer: ParsedSchema): readonly string[];
   /** @throws Error for bytes that do not match the schema */
   decode(payload: Buffer): unknown;
-  /** Only schemas whose payloads differed from the standard in data format 4 have this. */
-  readonly decodeFormat4?: ((payload: Buffer) => unknown) | undefined;
   /**
    * @param message  Protobuf only: the message's name. Default: the first message
    * @throws Error that names the mismatch

@@ -11,6 +11,7 @@ import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { oldNestingOf } from './old-protobuf.ts';
+import { format4Decoders } from './old-records.ts';
 import { type Dependency, OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
 import { messagesIn, protobufProblems, withNested } from './protobuf-compatibility.ts';
 import { describeFile, normalizeFile, serializeFile } from './protobuf-descriptor.ts';
@@ -27,7 +28,6 @@ class ProtobufSchema implements ParsedSchema {
   readonly canonical: string;
   readonly normalized: string;
   readonly serialized: string;
-  readonly decodeFormat4: ParsedSchema['decodeFormat4'];
   /** The top-level messages. */
   readonly #messages: readonly protobuf.Type[];
 
@@ -40,7 +40,8 @@ class ProtobufSchema implements ParsedSchema {
     this.serialized = isSerialized(schema) ? schema : serializeFile(descriptor);
     this.#messages = messagesIn(file.objects);
     const oldAt = oldNestingOf(this.text, this.#messages);
-    if (oldAt) this.decodeFormat4 = (payload) => this.#decode(payload, (...at) => oldAt(...at) ?? nestedAt(...at));
+    if (oldAt)
+      format4Decoders.set(this, (payload) => this.#decode(payload, (...at) => oldAt(...at) ?? nestedAt(...at)));
   }
 
   problemsReading(writer: ParsedSchema): readonly string[] {

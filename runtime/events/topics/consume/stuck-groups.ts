@@ -29,7 +29,7 @@ export interface StuckGroup {
   readonly error?: string;
 }
 
-/** What the findings need to know of a group with members. Other processes read it, so only add members. */
+/** What the findings need to know of a group with members. */
 export interface GroupSigns extends Pick<StuckGroup, 'group' | 'topic'> {
   /** Its lag, without the events of its oldest call. */
   readonly waiting: number;

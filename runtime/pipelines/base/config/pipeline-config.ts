@@ -34,7 +34,7 @@ import {
   type Written,
   written,
 } from '../../../../core/kit/fields.ts';
-import type { EnsembleConfig, ServerConfig } from '../../../ensemble/settings.ts';
+import type { EnsembleConfig } from '../../../ensemble/settings.ts';
 import type { FillSecrets } from '../plugins/check-options.ts';
 import type { TopicSchemaConfig } from '../schemas/schema-settings.ts';
 import { handlerUse, type StepConfig, step, stepUse } from './inline-plugin.ts';
@@ -225,17 +225,6 @@ export interface Config {
   readonly schemas: Readonly<Record<string, TopicSchemaConfig>>;
   /** The SQL tables. Absent if there are none. */
   readonly tables?: Readonly<Record<string, TableSettings>> | undefined;
-}
-
-interface ClientPort {
-  /** `null` if you have turned the port off, as `defineApp` does. */
-  readonly clientPort: number;
-}
-
-/** What programs get. Those that were written before a `clientPort` could be `null` must still compile. */
-export interface RunningConfig extends Config {
-  readonly ensemble: Omit<EnsembleConfig, 'servers'> &
-    ClientPort & { readonly servers: readonly (ServerConfig & ClientPort)[] };
 }
 
 export type { StepConfig };

@@ -42,7 +42,6 @@ import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts'
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
 import type { ZnodeReader } from '../../../../core/hooks/znode-definition.ts';
 import { isError } from '../../../../core/kit/errors.ts';
-import { merged } from '../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
@@ -279,7 +278,7 @@ function callWithState(
   const hasOnTimer = handler.onTimer !== undefined;
   return andThen(checkStoredState(schema, before.state, key), (state) => {
     const own = withKeyAccess(handling, loaded, key, state, before);
-    const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
+    const value = callMethod(handler, own, timer === null ? null : { ...timer, key, data: timer.data });
     return whenReturned(value, (returned) => {
       const { trip, tasks }: RunResult & KeyChange = propertiesOf(returned);
       if (handling.offersTrip && trip !== undefined)

@@ -12,7 +12,7 @@
  * event, and 29 bytes for a timer.
  */
 
-import * as crypto from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { RECORD } from '../../../../core/events/envelope/carried-record.ts';
 import { emitIdOf, HASH_DIGITS, isEmitId, makeEmitId } from '../../../../core/events/envelope/emit-id.ts';
@@ -20,16 +20,10 @@ import type { CloudEvent, EventInit } from '../../../../core/events/envelope/env
 import { type NumberedEvent, PartCounter } from '../../../../core/events/envelope/shared-ids.ts';
 import { isFiring, parseKeyRecord, timerIn } from '../../../../core/events/state/key-record.ts';
 import { isOutcome } from '../../../../core/events/tasks/task-record.ts';
-import { merged } from '../../../../core/kit/merged.ts';
 
 /** A short string that is the same for the same parts, and differs for all others. */
 export function deriveId(...parts: readonly unknown[]): string {
-  const text = JSON.stringify(parts);
-  // `hash` is several times faster, and missing before Node.js 20.12.
-  return (crypto.hash?.('sha256', text) ?? crypto.createHash('sha256').update(text).digest('hex')).slice(
-    0,
-    HASH_DIGITS,
-  );
+  return hash('sha256', JSON.stringify(parts)).slice(0, HASH_DIGITS);
 }
 
 /** @param record  of the delivery's key, before the call */
@@ -82,7 +76,7 @@ export function withDerivedIds(emitted: readonly EmittedEvent[], emitter: Emitte
     });
     // A copy of an emitted event must not keep the identity of its original.
     const { emitid: _, ...copy } = event;
-    return { topic, event: merged(isEmitId(event.emitid) ? copy : event, { [attribute]: id }), part };
+    return { topic, event: { ...(isEmitId(event.emitid) ? copy : event), [attribute]: id }, part };
   });
 }
 
@@ -90,9 +84,7 @@ export function withDerivedIds(emitted: readonly EmittedEvent[], emitter: Emitte
 export function withOwnIdentity(event: CloudEvent, topic: string, emitter: Emitter): CloudEvent {
   const { id, source, emitid = id } = event;
   if (!isEmitId(emitid)) return event;
-  return merged(event, {
-    emitid: makeEmitId(deriveId(seedOf(emitter), emitter.cause()), { topic, source, ownId: id }),
-  });
+  return { ...event, emitid: makeEmitId(deriveId(seedOf(emitter), emitter.cause()), { topic, source, ownId: id }) };
 }
 
 /** Null: the event is another program's, and is passed on as it came. */

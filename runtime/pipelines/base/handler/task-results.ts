@@ -13,7 +13,6 @@ import { type EndedTask, valueIn } from '../../../../core/events/tasks/task-reco
 import { priorityIn, STAMPS_PER_MS } from '../../../../core/events/tenants/lane.ts';
 import type { Clock, Handling, TaskHandler } from '../../../../core/hooks/steps.ts';
 import type { TaskOutcome } from '../../../../core/hooks/tasks.ts';
-import { merged } from '../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { deriveId } from './causes.ts';
 
@@ -87,5 +86,5 @@ export function withTasks(
   const stateBytes =
     state === undefined || declares?.view === undefined ? undefined : estimateBytes(declares.view, state);
   const added = events.length > 0 ? { tasks, stateBytes, events } : { tasks, stateBytes };
-  return { ...checked, result: merged(checked.result, added) };
+  return { ...checked, result: { ...checked.result, ...added } };
 }

@@ -3,12 +3,12 @@
  * it is the same in memory, in the topic and in every process. Letters with the same name are interchangeable.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 
 export function letterIdOf({ topic, partition, offset, time, event, cause }: DeadLetter): string {
   // A topic has the event as text if it cannot nest it.
   const text = typeof event === 'string' ? event : JSON.stringify(event);
   const content = JSON.stringify([topic, partition, offset, time, cause.message, text]);
-  return createHash('sha256').update(content).digest('base64url').slice(0, 16);
+  return hash('sha256', content, 'base64url').slice(0, 16);
 }

@@ -1,4 +1,4 @@
-/** What a reprocess, an advance or a growth asks of the other processes that share its pipelines. They get these requests, so only add members. */
+/** What a reprocess, an advance or a growth asks of the other processes that share its pipelines. */
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { DueCount } from '../../../../core/events/reprocess/advance.ts';

@@ -1,5 +1,5 @@
 /**
- * How far the halves of a pipeline have come in this process. Other processes ask for it too, so only add members.
+ * How far the halves of a pipeline have come in this process.
  */
 
 import { flowOf, type PipelineShape } from '../../../../core/events/plan/config-shape.ts';

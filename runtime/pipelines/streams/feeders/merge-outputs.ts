@@ -14,7 +14,6 @@ import { flowOf, inputsOf, type PipelineShape } from '../../../../core/events/pl
 import { inRound, timeOfRound } from '../../../../core/events/reprocess/round.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import { isoTime } from '../../../../core/kit/iso-time.ts';
-import { merged } from '../../../../core/kit/merged.ts';
 
 interface MergeFacts {
   readonly topic: string;
@@ -52,7 +51,7 @@ export function withOutputRules(request: MergeRequest, { topic, round, pipelines
       const isSelected = event.type === input.topic && selected.includes(input.topic);
       const fixed = isSelected ? withFixedType(input.convert(event), round) : null;
       if (fixed !== null || round === undefined) return fixed ?? input.convert(event);
-      const noted = storedMs !== undefined && haveOperators ? merged(event, { firststored: isoTime(storedMs) }) : event;
+      const noted = storedMs !== undefined && haveOperators ? { ...event, firststored: isoTime(storedMs) } : event;
       return input.convert(inRound(noted, round));
     },
   }));

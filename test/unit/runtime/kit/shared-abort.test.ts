@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { untilAborted } from '../../../../runtime/kit/race-abort.ts';
-import { anySignal, sharedAbort, sharedSignal, withAnySignal } from '../../../../runtime/kit/shared-abort.ts';
+import { sharedAbort, sharedSignal, withAnySignal } from '../../../../runtime/kit/shared-abort.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { collectGarbage } from '../../../support/garbage.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -13,8 +13,8 @@ signals('a timeout aborts what is made of it, although nothing else holds it', a
   let aborted = 0;
   const listen = (signal: AbortSignal): void => signal.addEventListener('abort', () => aborted++);
   for (let index = 0; index < 20; index += 1) {
-    listen(anySignal([AbortSignal.timeout(200), closing]));
-    listen(sharedSignal(anySignal([closing, AbortSignal.timeout(200)]), closing));
+    listen(AbortSignal.any([AbortSignal.timeout(200), closing]));
+    listen(sharedSignal(AbortSignal.any([closing, AbortSignal.timeout(200)]), closing));
   }
   for (let index = 0; index < 3; index += 1) {
     await pause(20);

@@ -16,7 +16,7 @@ const PATTERNS: readonly (readonly [string, string, string])[] = [
   ['^[^]a]$', 'b', ']'],
   ['(?i)^abc$', 'aBC', 'abd'],
   ['^(?i)abc$', 'aBC', 'xabc'],
-  ['^(?i:a[b-d](e))f$', 'ACEf', 'ACEF'],
+  [String.raw`\A(?i:a[b-d](e))f$`, 'ACEf', 'ACEF'],
   ['(?x) ^a\\ b [ ] # why\n c$', 'a b c', 'abc'],
   ['^a++(?>b|c){1,2}+$', 'aabc', 'aa'],
   [String.raw`^(?P<n>a)(?<=a)\1\011.$`, 'aa\t😀', 'ab\t😀'],

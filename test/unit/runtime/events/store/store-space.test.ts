@@ -14,7 +14,7 @@ const t = suite('runtime/events/store: space');
 const { statfsSync } = fs;
 const IDS = Array.from({ length: 800 }, (_, id) => id);
 const textOf = (id: number): string => `<${id}>`.padEnd(10_000, '.');
-const fillDisk = () => Object.assign(fs, { statfsSync: () => ({ bsize: 1 << 20, blocks: 12, bavail: 4 }) });
+const fillDisk = () => Object.assign(fs, { statfsSync: () => ({ frsize: 1 << 20, blocks: 12, bavail: 4 }) });
 
 async function withStore(age: 'new' | 'old', use: (engine: SqliteEngine, path: string) => Promise<void>) {
   const { path, remove } = makeTemporaryDirectory('store-space');
