@@ -342,7 +342,7 @@ t('an edit that throws fails the reload, and edited servers keep their ports', a
 });
 
 t('CommonJS gets the edits of an ES module that it requires or imports', async () => {
-  const required = 'require_module' in process.features ? "require('./plain.mjs').word" : 'lazy';
+  const required = "require('./plain.mjs').word";
   const files = {
     'plain.mjs': passing(),
     'rc.mjs': rcWith("'./h.cjs'"),

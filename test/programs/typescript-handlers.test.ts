@@ -1,7 +1,7 @@
 /** Handlers that Node.js cannot simply import. With `tsx`, Vitest and Jest: test/soak/test-runners.test.ts. */
 
 import { execFile } from 'node:child_process';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { runInNewContext } from 'node:vm';
@@ -82,22 +82,11 @@ t('the CommonJS entry points give the same objects as the ES modules', async () 
   assert.match(await node('-e', compare), 'true,true,true,true,true,true');
 });
 
-t('the plugin loader gets the ES module of the OpenTelemetry plugin, also where require cannot load one', async () => {
-  const flags = Reflect.get(process.features, 'require_module') ? ['--no-experimental-require-module'] : [];
-  assert.match(await node(...flags, '-p', "require.resolve('threadkeeper/opentelemetry')"), /opentelemetry\.js$/m);
-});
-
 t('a CommonJS project gets the types of every entry point with node16', async () => {
   writeFileSync(join(project.path, 'typed.cts'), COMMONJS_PROGRAM);
   const options = '--ignoreConfig --noEmit --strict --module node16 --target es2023 --types node'.split(' ');
   const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
   assert.is(await node(compiler, ...options, '--typeRoots', join(ROOT, 'node_modules/@types'), 'typed.cts'), '');
-});
-
-t('every Node.js finds the same module for an entry point', () => {
-  const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  for (const door of ['.', './client', './plugin', './testing'])
-    assert.is(exports[door]['module-sync'], exports[door].default);
 });
 
 t('a handler of a sandbox, as in Jest, is awaited, and its error keeps its message and stack', async () => {

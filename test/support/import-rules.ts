@@ -212,7 +212,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     node: false,
   },
   { from: 'runtime/build/', areas: ['core/', 'runtime/'], packages: ['acorn', 'esbuild'], node: true },
-  { from: 'test/support/old-builds.ts', areas: [], packages: ['esbuild'], node: true },
+  { from: 'test/support/old-builds.ts', areas: ['test/support/made-once.ts'], packages: ['esbuild'], node: true },
   // They call the check that a workflow's definition brings.
   ...['check-runs', 'checked-module'].map((name) => ({
     ...tool('cli'),

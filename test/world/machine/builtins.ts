@@ -115,6 +115,7 @@ function processOf(thread: WorldThread): object {
     stderr: output(),
     cwd: () => WORKING_DIRECTORY,
     getuid: () => USER_ID,
+    constrainedMemory: () => 0,
     cpuUsage: () => ({ user: 0, system: 0 }),
     memoryUsage: Object.assign(() => ({ rss: 0, heapUsed: 0 }), { rss: () => 0 }),
     emitWarning: (warning: unknown) => print(`${warning}\n`),

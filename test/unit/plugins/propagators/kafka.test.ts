@@ -23,7 +23,7 @@ const CONTROL = 48;
 function batches(...written: readonly (readonly [producerId: number, attributes: number])[]): RecordsBatch[] {
   return written.map(([producerId, attributes], index) => {
     const batch = { firstOffset: BigInt(2 * index), lastOffsetDelta: 1, producerId: BigInt(producerId), attributes };
-    return batch as RecordsBatch;
+    return { ...batch, records: [{}, {}] } as RecordsBatch;
   });
 }
 
