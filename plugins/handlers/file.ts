@@ -7,6 +7,9 @@
  * same ids, and one line may be incomplete. Rotated files are named `<file>.1`, `<file>.2` …, where 1 is the newest. If another program
  * moves, removes or truncates the file, the next batch starts a new one. Only one thread may write to a file. While the disk is full,
  * events wait without using up attempts. The file can also be a named pipe or a device.
+ *
+ * Only you can read a new file or folder. To let a group read new files, give it their folder, with `chmod 2750`. A file that exists keeps
+ * its mode.
  */
 
 import { type FileHandle, mkdir, open, rename, rm, stat } from 'node:fs/promises';
@@ -139,8 +142,8 @@ class RotatingFile {
   }
 
   async #open(): Promise<OpenFile> {
-    const created = await mkdir(dirname(this.#path), { recursive: true });
-    const handle = await open(this.#path, 'a+');
+    const created = await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 });
+    const handle = await open(this.#path, 'a+', await modeIn(dirname(this.#path)));
     await syncNames(this.#path, created ?? this.#path);
     const { size, birthtimeMs, mtimeMs } = await handle.stat();
     const elapsedMs = this.#clock.elapsedMs();
@@ -168,6 +171,12 @@ class RotatingFile {
   #numbered(number: number): string {
     return `${this.#path}.${number}`;
   }
+}
+
+/** As in the data directory, only the group can get access, and only by a folder that is closed to everybody else. */
+async function modeIn(folder: string): Promise<number> {
+  const { mode } = await stat(folder);
+  return (mode & 0o040) !== 0 && (mode & 0o007) === 0 ? 0o640 : 0o600;
 }
 
 /** A power cut loses a new file or folder, unless its parent was synced. @param first  the outermost new one */

@@ -1,5 +1,14 @@
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, existsSync, readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  existsSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+} from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
@@ -144,6 +153,20 @@ handler('continues in a new file when the old one was moved', async () => {
   await write(hook, 2);
   await hook.close?.();
   assert.equal([text('moved'), text('moving')], ['1\n', '2\n']);
+});
+
+handler('only its owner can read an archive, and its group if the folder is only for those', async () => {
+  const modeOf = (name: string): string => (statSync(at(name)).mode & 0o777).toString(8);
+  const hook = await makeHandler(sink, { file: 'private/out', bytesMax: 1 }, makeBench(directory.path));
+  await write(hook, 1);
+  assert.equal(['private', 'private/out'].map(modeOf), ['700', '600']);
+  for (const folder of [0o755, 0o750]) {
+    chmodSync(at('private'), folder);
+    await write(hook, 2);
+  }
+  await hook.close?.();
+  const ofGroup = (0o640 & ~process.umask()).toString(8);
+  assert.equal(['private/out.2', 'private/out.1', 'private/out'].map(modeOf), ['600', '600', ofGroup]);
 });
 
 handler.run();
