@@ -2,7 +2,7 @@
  * Handlers of typed topics: what the compiler checks, and the same checks at run time.
  *
  * Each emitted event names its own topic, so no single type describes a result. `defineHandler` infers what each method returns, and
- * `Mismatch` compares every event in it with its topic.
+ * `EmitsMatch` compares every event in it with its topic.
  */
 
 import type { EmittedEvent, HandlerResult, LaterReply, StatefulResult } from '../events/contracts.ts';
@@ -106,16 +106,46 @@ type ValueOf<Tasks> = Tasks extends object ? Tasks[keyof Tasks] : never;
 type RequestOf<Setting> = Setting extends { readonly request: infer Request } ? Request : never;
 type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never;
 
-type Mismatch<One> = One extends { readonly topic: infer Topic extends TopicDefinition; readonly event: infer Event }
-  ? Event extends EventInitOf<Topic>
+/** The names that an object sets, without those of an index signature. */
+type NamesIn<Value> = keyof { [Name in keyof Value & string as string extends Name ? never : Name]: unknown } & string;
+
+/** In a list of objects, the compiler gives each the names of the others, as `undefined`. */
+type IfSet<Value, Name, Fault> = Name extends keyof Value ? ([Value[Name]] extends [undefined] ? never : Fault) : never;
+
+type CapitalFault<Event, Name = NamesIn<Event>> = Name extends string
+  ? Name extends Lowercase<Name>
     ? never
-    : { readonly expected: EventInitOf<Topic>['data']; readonly found: Event }
+    : IfSet<Event, Name, `an emitted event has ${Name}: write ${Lowercase<Name>}, or put it into data`>
   : never;
 
-/** Requires a property that no definition has, so that the compiler's error shows the mismatch. */
-export type EmitsMatch<Result> = [Mismatch<Emitted<Result>>] extends [never]
+type FieldFault<Data, Expected, Name = keyof Expected> = Name extends keyof Expected & string
+  ? Name extends keyof Data
+    ? [Data[Name]] extends [Expected[Name]]
+      ? never
+      : `a wrong data.${Name}`
+    : undefined extends Expected[Name]
+      ? never
+      : `no data.${Name}`
+  : never;
+
+type DataFault<Event, Expected> = Event extends { readonly data: infer Data }
+  ? [FieldFault<Data, Expected>] extends [never]
+    ? 'wrong data'
+    : FieldFault<Data, Expected>
+  : 'no data';
+
+type TopicFault<One> = One extends { readonly topic: infer Topic extends TopicDefinition; readonly event: infer Event }
+  ? [Event] extends [EventInitOf<Topic>]
+    ? never
+    : `an emitted event does not match its topic: it has ${DataFault<Event, EventInitOf<Topic>['data']>}`
+  : never;
+
+type Fault<One> = TopicFault<One> | (One extends { readonly event: infer Event } ? CapitalFault<Event> : never);
+
+/** Makes a fault the type of the definition's `name`. An error about the whole definition would fill the screen with its types. */
+export type EmitsMatch<Result> = [Fault<Emitted<Result>>] extends [never]
   ? unknown
-  : { readonly 'an emitted event does not match its topic': Mismatch<Emitted<Result>> };
+  : { readonly name: Fault<Emitted<Result>> };
 
 type WrongTasks<Result, Data> = Result extends { readonly tasks?: infer Tasks }
   ? unknown extends Tasks

@@ -31,6 +31,9 @@ const MISTAKES: Readonly<Record<string, readonly [string, string]>> = {
   'emit-other-topic': ["topic: audit, event: { type: 'seen'", "topic: mail, event: { type: 'seen'"],
   'emit-in-other-branch': ['count: 10', "count: 'ten'"],
   'emit-no-data': [', data: { count: 1 } }', ' }'],
+  'emit-key-in-capitals': ["type: 'anything', data", "type: 'anything', partitionKey: 'ada', data"],
+  'emit-time-in-capitals': ["type: 'anything', data", "type: 'anything', notBefore: 'noon', data"],
+  'publish-key-in-capitals': ["partitionkey: 'ada'", "partitionKey: 'ada'"],
   'emit-from-timer': ['to: key, ', ''],
   'task-wrong-data': ["urls: ['a']", 'urls: 1'],
   'task-wrong-result': ['result.toFixed(', 'result.padEnd('],
@@ -91,6 +94,31 @@ types('correct use of typed topics and workflows compiles, and each mistake does
     Array.from(printed.matchAll(/^(\S+)\.mts\(\d+,\d+\): error TS(?!1\d{3}:)\d+/gm), ([, name]) => name),
   );
   assert.equal([...refused].sort(), Object.keys({ ...MISTAKES, ...WORKFLOW_MISTAKES }).sort(), printed);
+});
+
+types('the message for a wrong emitted event or a wrong value of a znode names the mistake', () => {
+  const head = `import { defineApp, defineTopic } from 'threadkeeper';
+    import { defineHandler, defineZnode, fields, number } from 'threadkeeper/plugin';
+    const schema = fields({ percent: number() });
+    const topic = defineTopic('sales', schema);`;
+  const emitting = (event: string) =>
+    `${head} defineHandler({ name: 'a', create: () => ({ handle: () => ({ events: [{ topic, event: ${event} }] }) }) });`;
+  const printed = compile({
+    lacking: emitting("{ type: 'sale', data: { precent: 1 } }"),
+    wrong: emitting("{ type: 'sale', data: { percent: 'ten' } }"),
+    capital: emitting("{ type: 'sale', notBefore: 'noon', data: { percent: 1 } }"),
+    untyped: emitting('JSON.parse("{}")'),
+    znode: `${head} await defineApp().set(defineZnode('/sale', schema), { percent: 'ten' });`,
+  });
+  const errors = new Map(printed.split(/^(?=\S)/m).map((error) => [error.split('.')[0], error.trim()]));
+  assert.equal([...errors.keys()].sort(), ['capital', 'lacking', 'wrong', 'znode'], printed);
+  assert.match(errors.get('lacking') ?? '', /^.{0,160}it has no data\.percent"'\.$/);
+  assert.match(errors.get('wrong') ?? '', /^.{0,160}it has a wrong data\.percent"'\.$/);
+  assert.match(errors.get('capital') ?? '', /^.{0,160}has notBefore: write notbefore.{0,40}$/);
+  assert.match(
+    errors.get('znode') ?? '',
+    /'percent' are incompatible\.\s+Type 'string' is not assignable to type 'number'\.$/,
+  );
 });
 
 types('each step of a definition infers its values, and each mistake gets one error', () => {

@@ -120,11 +120,12 @@ export abstract class CoordinatedOperations extends Operations {
    * await topology.set('/visits', '1');
    * await topology.set('/visits', (count) => String(Number(count) + 1)); // → '2'
    */
-  set<Input, Value>(
-    znode: ZnodeDefinition<Input, Value>,
+  set(path: string, value: string | ((current: string | null) => string | Promise<string>)): Promise<string>;
+  // The compiler reports a mistake against the last signature. This one takes a path too, so the error is always about the value.
+  set<Input = string, Value = string | null>(
+    znode: ZnodeDefinition<Input, Value> | string,
     value: NoInfer<Input | ((current: Value) => Input | Promise<Input>)>,
   ): Promise<Value>;
-  set(path: string, value: string | ((current: string | null) => string | Promise<string>)): Promise<string>;
   async set(znode: string | ZnodeDefinition, value: unknown): Promise<unknown> {
     checkOwnPath(pathOf(znode));
     const copy = typeof znode === 'string' ? value : copyData(value);
