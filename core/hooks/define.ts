@@ -7,9 +7,11 @@
  */
 
 import type { Subscribable } from 'rxjs';
+import type { StateView } from '../events/entries/state-view.ts';
+import { isPlain } from '../events/plan/differences.ts';
 import type { PipelineOutline } from '../events/plan/outline.ts';
 import type { StepFlow } from '../events/plan/step-flow.ts';
-import { checkOptionNames } from '../kit/option-names.ts';
+import { checkMembers, checkOptionNames, type Members } from '../kit/option-names.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import { checkConcurrency } from './concurrency.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
@@ -321,6 +323,18 @@ const HANDLER_OPTIONS = [
   ...['state', 'failures', 'tasks', 'entries', 'labels', 'view', 'keepHandledMs', 'schedules', 'file', 'threads'],
 ];
 
+const VIEW: Members<StateView> = {
+  show: 'public',
+  store: 'public',
+  bytesOf: 'public',
+  read: 'public',
+  statusOf: 'public',
+  stopsTasks: 'public',
+  onErasedRequest: 'public',
+  listsOnlyStates: 'internal',
+  runs: 'internal',
+};
+
 /** Defines a plugin that provides one handler under the plugin's name. */
 export function defineHandler<
   Options = undefined,
@@ -362,6 +376,8 @@ export function defineHandler<
     definition;
   if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
+  // An instance of a class may have fields of its own.
+  if (isPlain(view)) checkMembers(`the view of ${name}`, view, VIEW);
   if (view !== undefined && (typeof view?.show !== 'function' || typeof view.store !== 'function'))
     throw new TypeError(`handler ${name}: a view needs the functions show and store`);
   if (keepHandledMs !== undefined && !(Number.isSafeInteger(keepHandledMs) && keepHandledMs >= 1))

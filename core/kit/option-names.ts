@@ -18,6 +18,17 @@ export function checkOptionNames(call: string, options: unknown, known: readonly
   if (fault !== null) throw new TypeError(`${call} ${fault}`);
 }
 
+/** Marks each member of a type, so that the compiler notices one that is added. An `internal` one is known, but not suggested. */
+export type Members<Options> = Readonly<Record<keyof Options, 'public' | 'internal'>>;
+
+/** Like `checkOptionNames`, for options of which users see only some. */
+export function checkMembers(call: string, options: unknown, members: Readonly<Record<string, string>>): void {
+  const isInternal = (name: string): boolean => members[name] === 'internal';
+  const known = Object.keys(members).filter((name) => !isInternal(name));
+  const own = typeof options === 'object' && options !== null && Object.entries(options);
+  checkOptionNames(call, own ? Object.fromEntries(own.filter(([name]) => !isInternal(name))) : options, known);
+}
+
 /** @returns what is wrong, or null. It allocates nothing for valid options, because calls such as `request` are frequent */
 export function faultInOptionNames(options: unknown, known: readonly string[], advice?: Advice): string | null {
   if (options === undefined || options === null) return null;

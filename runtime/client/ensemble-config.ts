@@ -13,6 +13,7 @@ import { writeReconfigRequest, writeWatchableRequest } from '../../core/ensemble
 import type { Stat } from '../../core/ensemble/jute/stat.ts';
 import { readEnsembleConfig } from '../../core/ensemble/server/ensemble-config.ts';
 import type { JuteReader } from '../../core/kit/jute-reader.ts';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { formatServer, type ServerAddress } from './connection/connect-string.ts';
 import { ANY_VERSION, type CallOptions, type ReadOptions } from './requests/call-options.ts';
 import { DATA_REPLY } from './requests/replies.ts';
@@ -102,7 +103,12 @@ export function getConfig(requester: Requester, { watch, signal }: ReadOptions):
   });
 }
 
-export function reconfig(requester: Requester, change: Reconfiguration, options: CallOptions): Promise<EnsembleConfig> {
+export async function reconfig(
+  requester: Requester,
+  change: Reconfiguration,
+  options: CallOptions,
+): Promise<EnsembleConfig> {
+  checkOptionNames('the change of reconfig', change, ['joining', 'leaving', 'members', 'fromVersion']);
   const { joining, leaving, members, fromVersion = ANY_VERSION } = change;
   const body = {
     joining: joining?.join(',') ?? null,
@@ -110,7 +116,7 @@ export function reconfig(requester: Requester, change: Reconfiguration, options:
     newMembers: members?.join(',') ?? null,
     curConfigId: fromVersion,
   };
-  return requester.ask(OpCode.reconfig, { writeBody: writeReconfigRequest, body }, CONFIG_REPLY, options);
+  return await requester.ask(OpCode.reconfig, { writeBody: writeReconfigRequest, body }, CONFIG_REPLY, options);
 }
 
 const CONFIG_REPLY = {

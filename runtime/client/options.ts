@@ -6,7 +6,7 @@ import { ConfigError, type ConfigProblem } from '../../core/kit/errors.ts';
 import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { parseConnectString } from './connection/connect-string.ts';
 import { HostAddresses, type LookUp } from './connection/host-addresses.ts';
-import { type ClientTls, socketTransport } from './connection/socket-transport.ts';
+import { type ClientTls, socketTransport, TLS_OPTIONS } from './connection/socket-transport.ts';
 import type { OpenTransport } from './connection/transport.ts';
 import { Chroot } from './requests/path.ts';
 import { type RetryPolicy, retryProblems } from './requests/retry-policy.ts';
@@ -117,6 +117,9 @@ const INT_MAX = 0x7fffffff;
 export function resolveOptions(connectString: string, options: ClientOptions): ResolvedOptions {
   checkOptionNames('a client', options, CLIENT_OPTIONS);
   checkOptionNames('the sasl of a client', options.sasl, ['user', 'password']);
+  checkOptionNames('the tls of a client', options.tls, TLS_OPTIONS);
+  checkOptionNames('the session of a client', options.session, ['id', 'password']);
+  for (const one of options.credentials ?? []) checkOptionNames('a credential of a client', one, ['scheme', 'auth']);
   const { servers, chroot } = parseConnectString(connectString);
   const { attemptTimeoutMs } = options;
   const sessionTimeoutMs = options.sessionTimeoutMs ?? DEFAULTS.sessionTimeoutMs;

@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { type BrokerControl, duringOutage } from './broker-control.ts';
 import { type CheckedGenerator, GeneratorBench, PIPELINE, type Traffic } from './generator-bench.ts';
 
@@ -35,6 +36,7 @@ export interface GeneratorCheck {
  * await first?.run();
  */
 export function generatorChecks(generator: CheckedGenerator): readonly GeneratorCheck[] {
+  checkOptionNames('generatorChecks', generator, ['use', 'options', 'send', 'guarantee', 'broker', 'withinMs']);
   const { send, broker, guarantee } = generator;
   if (typeof send !== 'function')
     throw new TypeError(`send: expected a function that adds messages to the source, found ${typeof send}`);

@@ -2,6 +2,7 @@
  * Fails or holds the next Kafka requests of a kind in a test ensemble. A failed request has no effect.
  */
 
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { type ApiName, apis, KafkaErrorCode } from '../events/kafka-port.ts';
 import { type ApiHandlers, RefusedRequestError, type ServeRequest, serversOf } from '../events/shared/api-handlers.ts';
 import type { HeldRequest, KafkaFailure, KafkaRequestKind } from './options.ts';
@@ -30,7 +31,9 @@ export class KafkaFaults {
       return fault.apply(serve)(request, context);
     };
 
-  fail(kind: KafkaRequestKind, { error, times = 1 }: KafkaFailure): void {
+  fail(kind: KafkaRequestKind, failure: KafkaFailure): void {
+    checkOptionNames('failKafkaRequest', failure, ['error', 'times']);
+    const { error, times = 1 } = failure;
     const key = keyOf(kind);
     if (!Number.isInteger(times) || times < 1)
       throw new RangeError(`times: expected a whole number from 1, found ${times}`);

@@ -12,6 +12,7 @@ import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../core/events/results/failure.ts';
 import type { Plugin } from '../../core/hooks/define.ts';
 import type { Propagator, StepContext, Subscription, TransactionPart } from '../../core/hooks/steps.ts';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { type Runtime, start } from '../app/index.ts';
 import { clientZnodes } from '../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../events/shared/seams.ts';
@@ -53,6 +54,7 @@ export interface CheckedPropagator {
  * await first?.run();
  */
 export function propagatorChecks(propagator: CheckedPropagator): readonly PropagatorCheck[] {
+  checkOptionNames('propagatorChecks', propagator, ['use', 'options', 'broker']);
   const outages = propagator.broker && outageChecks(propagator.broker);
   const checks = { ...CHECKS, ...outages, 'prints the features that it lacks': printMissingFeatures };
   return Object.entries(checks).map(([name, check]) => ({ name, run: () => withBench(propagator, check) }));

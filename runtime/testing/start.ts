@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { ConfigError } from '../../core/kit/errors.ts';
+import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { loadConfig } from '../app/config/load.ts';
 import { startEnsemble } from '../app/services/ensemble/ensemble.ts';
 import type { StandbyThreadData } from '../ensemble/replicas.ts';
@@ -43,6 +44,8 @@ export async function startTestEnsemble(options: TestEnsembleOptions = {}): Prom
     topics,
     ...keys
   } = options;
+  for (const [name, topic] of Object.entries(topics ?? {}))
+    checkOptionNames(`the test topic ${name}`, topic, ['partitions', 'configs', 'records']);
   const hasKafka = kafka || registry || topics !== undefined;
   const { inMemory = true } = keys;
   if (from !== null && !inMemory) {

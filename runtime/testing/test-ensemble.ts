@@ -23,6 +23,8 @@ import { TestClock } from './test-clock.ts';
 import type { TestBrokers, TestKafka } from './test-kafka.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
+const LINK = ['replicas', 'client', 'replica'];
+
 /** What `startTestEnsemble` passes to the constructor. */
 interface StartedWith {
   readonly removeDataDir: () => Promise<void>;
@@ -344,6 +346,7 @@ export class TestEnsemble {
    * await client.connected(); // with the same session
    */
   async cut(link: TestLink): Promise<void> {
+    checkOptionNames('cut', link, LINK);
     if ('client' in link) return await this.#cutClient(link.client, link.replica);
     const [one, other] = this.#pairOf(link.replicas);
     await this.#ensemble.supervisor.cut(one, other);
@@ -360,6 +363,7 @@ export class TestEnsemble {
    * await ensemble.settled();
    */
   heal(link?: TestLink): void {
+    checkOptionNames('heal', link, LINK);
     if (link === undefined) {
       this.#clients.healAll();
       this.#ensemble.supervisor.healAll();

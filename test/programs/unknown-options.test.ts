@@ -5,7 +5,7 @@ import { defineApp, start } from 'threadkeeper';
 import * as recipes from 'threadkeeper/client';
 import { defineHandler, definePlugin, fields, type PluginApp } from 'threadkeeper/plugin';
 import { definePipeline, type Stream } from 'threadkeeper/streams';
-import { startTestEnsemble, testTopology } from 'threadkeeper/testing';
+import { generatorChecks, propagatorChecks, startTestEnsemble, testTopology } from 'threadkeeper/testing';
 import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { findOptionsParameters, type OptionsParameter } from '../release/public-options.ts';
@@ -32,6 +32,17 @@ const LEFT_OUT: readonly (readonly [RegExp, string])[] = [
     'it reads a part of a larger value',
   ],
   [/\.peekUntil/, "only a job's handle calls it"],
+];
+
+/** The same for the options that are objects. */
+const NESTED_LEFT_OUT: readonly (readonly [RegExp, string])[] = [
+  [/\.(schema|reply|state|options|input|clock|log|file|concurrency|edited|wanted)$/, 'a value, and not options'],
+  [/^startTestEnsemble\(0\)\.from$/, 'a snapshot'],
+  [
+    /(consumer?\(1\)\.from|[cC]lient\(\d\)\.retry|connect\(1\)\.retry|Pipelines\.redrive\(0\)\.filter)$/,
+    'it needs other options, so a later test has it',
+  ],
+  [/^define\w+\(0\)\.(limits|config)$/, 'the start checks it, as it does the rc file'],
 ];
 
 const run = (): void => {};
@@ -111,11 +122,14 @@ const ARGUMENTS: Readonly<Record<string, (options: object, stream: unknown) => r
   'Stream.to': (options) => ['results', options],
 };
 
+/** @property inside  the option that has the unknown one */
+type Tried = OptionsParameter & { readonly inside?: string };
+
 const nameOf = ({ owner, method }: OptionsParameter): string => (method === null ? owner : `${owner}.${method}`);
 const titleOf = (parameter: OptionsParameter): string => `${nameOf(parameter)}(${parameter.position})`;
 
-function argumentsOf(parameter: OptionsParameter, stream?: unknown): readonly unknown[] {
-  const options = { [UNKNOWN]: 1 };
+function argumentsOf(parameter: Tried, stream?: unknown): readonly unknown[] {
+  const options = parameter.inside === undefined ? { [UNKNOWN]: 1 } : { [parameter.inside]: { [UNKNOWN]: 1 } };
   const paths = Array.from({ length: parameter.position }, () => (parameter.owner === 'LiveConfig' ? {} : '/path'));
   return ARGUMENTS[nameOf(parameter)]?.(options, stream) ?? [...paths, options];
 }
@@ -125,7 +139,7 @@ function invoke(receiver: unknown, name: string, args: readonly unknown[]): unkn
   return /^[A-Z]/.test(name) ? Reflect.construct(callable, args) : Reflect.apply(callable, receiver, args);
 }
 
-function defineWithStep(parameter: OptionsParameter, step: string): unknown {
+function defineWithStep(parameter: Tried, step: string): unknown {
   return definePipeline('visits', (from) => {
     const made = invoke(from('pages'), step, argumentsOf(parameter, from('users')));
     const stream = propertiesOf(made).aggregate ? invoke(made, 'aggregate', [{ count: { by: 'count' } }]) : made;
@@ -133,7 +147,7 @@ function defineWithStep(parameter: OptionsParameter, step: string): unknown {
   });
 }
 
-async function call(parameter: OptionsParameter): Promise<unknown> {
+async function call(parameter: Tried): Promise<unknown> {
   const { entry, owner, method } = parameter;
   if (method === null) return invoke(await import(entry), owner, argumentsOf(parameter));
   if (owner === 'Stream') return defineWithStep(parameter, method);
@@ -145,30 +159,41 @@ async function call(parameter: OptionsParameter): Promise<unknown> {
 }
 
 /** @returns what is wrong with the call's response to an unknown option */
-async function faultIn(parameter: OptionsParameter): Promise<string | null> {
+async function faultIn(parameter: Tried): Promise<string | null> {
   const waits = new Promise((resolve) => setTimeout(resolve, WAIT_MS, 'it waits').unref());
   const message = String(await Promise.race([call(parameter).then(() => 'it ignores it', String), waits]));
   if (!message.includes(UNKNOWN)) return message;
   // The steps of a stream and the test ensemble have schemas, which refuse it in their own words.
-  if (!message.includes('has no option')) return null;
+  if (!message.includes('has no option') || parameter.inside !== undefined) return null;
   const listed: readonly string[] = message.match(/[\w$]+/g) ?? [];
   const missing = parameter.names.filter((name) => !listed.includes(name) && name !== MAP_INDEX);
   return missing.length === 0 ? null : `it does not list ${missing.join(', ')}: ${message}`;
 }
 
-t('each call and definition refuses an unknown option, and lists all that its type has', async () => {
-  const parameters = findOptionsParameters();
-  const titles = parameters.map(titleOf);
-  for (const title of ['App.cancel(1)', 'defineHandler(0)', 'Stream.join(1)']) assert.ok(titles.includes(title), title);
-  const faults = LEFT_OUT.flatMap(([pattern]) =>
-    titles.some((one) => pattern.test(one)) ? [] : `nothing is ${pattern}`,
-  );
-  for (const parameter of parameters.filter((one) => !LEFT_OUT.some(([pattern]) => pattern.test(titleOf(one))))) {
-    const fault = await faultIn(parameter);
-    if (fault !== null) faults.push(`${titleOf(parameter)}: ${fault}`);
-  }
-  assert.is(faults.join('\n'), '');
-});
+t(
+  'each call and definition refuses an unknown option, also inside an option, and lists all that its type has',
+  async () => {
+    const parameters = findOptionsParameters();
+    const titles = parameters.map(titleOf);
+    for (const title of ['App.cancel(1)', 'defineHandler(0)', 'Stream.join(1)'])
+      assert.ok(titles.includes(title), title);
+    const faults = LEFT_OUT.flatMap(([pattern]) =>
+      titles.some((one) => pattern.test(one)) ? [] : `nothing is ${pattern}`,
+    );
+    for (const parameter of parameters.filter((one) => !LEFT_OUT.some(([pattern]) => pattern.test(titleOf(one))))) {
+      const fault = await faultIn(parameter);
+      if (fault !== null) faults.push(`${titleOf(parameter)}: ${fault}`);
+      for (const inside of parameter.nested) {
+        const title = `${titleOf(parameter)}.${inside}`;
+        const inner = NESTED_LEFT_OUT.some(([pattern]) => pattern.test(title))
+          ? null
+          : await faultIn({ ...parameter, inside });
+        if (inner !== null) faults.push(`${title}: ${inner}`);
+      }
+    }
+    assert.is(faults.join('\n'), '');
+  },
+);
 
 t("the options of a run's start, which its type spreads, are checked too", async () => {
   await assert.rejects(runsOf(topology, order).start(1, unchecked({ delay: 5 })), /start has no option "delay"/);
@@ -197,14 +222,46 @@ t('an emitted event whose key is beside it fails, and is not stored without that
   await emitting.close();
 });
 
-t('so is an unknown option inside an option', async () => {
+t('so is one that the walk does not reach', async () => {
+  const more = { [UNKNOWN]: 1 };
+  const withFlow = (flow: object) =>
+    testTopology({ handlers: [defineHandler({ name: 'flowing', flow: () => flow, create: () => ({ handle: run }) })] });
+  const pipelines = [{ name: 'reader', topic: 'read', handler: run }];
+  const redriving = await start({ config: { ensemble: { inMemory: true, clientPort: null }, pipelines }, ...quiet });
+  const discovery = new recipes.ServiceDiscovery(client, '/services');
   const calls = [
+    () => ensemble.client({ tls: unchecked(more) }),
+    () => ensemble.client({ credentials: [unchecked({ scheme: 'digest', auth: 'ada:secret', ...more })] }),
+    () => client.multi([unchecked({ type: 'delete', path: '/mutex', ...more })]),
+    () => client.multiRead([unchecked({ type: 'getData', path: '/', ...more })]),
+    () => client.reconfig(unchecked({ leaving: [3], ...more })),
+    () => discovery.register({ name: 'shop', address: 'here', ...more }),
+    () => withFlow(more),
+    () => testTopology({ handlers: [defineWorkflow({ name: 'limited', limits: unchecked(more), async run() {} })] }),
+    () => redriving.pipelines.redrive({ pipeline: 'reader', filter: unchecked(more) }),
+    () => withFlow({ outputs: [{ topic: 'out', option: 'to', gets: 'all', ...more }] }),
+    () => withFlow({ listens: { host: 'here', port: 1, ...more } }),
+    () =>
+      definePipeline('visits', (from) =>
+        from('pages')
+          .window({ session: { gapMs: 1, ...more } })
+          .aggregate({ n: { by: 'count' } })
+          .keep(),
+      ),
+    () => startTestEnsemble({ topics: { orders: unchecked(more) } }),
+    () => ensemble.cut({ client, ...more }),
+    () => generatorChecks({ use: 'interval', send: run, ...more }),
+    () => propagatorChecks({ use: 'memory', ...more }),
     () => defineApp({ remote: unchecked({ [UNKNOWN]: 'http://worker' }) }),
     () => ensemble.client({ retry: unchecked({ type: 'forever', [UNKNOWN]: 3 }) }),
     () => ensemble.client({ sasl: unchecked({ user: 'ada', password: 'secret', [UNKNOWN]: 1 }) }),
     () => app.reprocess('visits', { from: unchecked({ offset: 0, [UNKNOWN]: 1 }) }),
   ];
-  for (const one of calls) await assert.rejects((async () => await one())(), new RegExp(UNKNOWN));
+  try {
+    for (const one of calls) await assert.rejects((async () => await one())(), new RegExp(UNKNOWN), String(one));
+  } finally {
+    await redriving.close();
+  }
 });
 
 t('an event fails if a timer, a znode or a reply in its result has an unknown option', async () => {

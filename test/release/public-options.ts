@@ -28,6 +28,8 @@ export interface OptionsParameter {
   readonly position: number;
   /** The options that its type declares. */
   readonly names: readonly string[];
+  /** Those that are objects with options of their own. */
+  readonly nested: readonly string[];
 }
 
 export function findOptionsParameters(): OptionsParameter[] {
@@ -95,22 +97,27 @@ function parametersOf(checker: Checker, callable: Member) {
   const type = typeOf(checker, callable);
   const kinds = [SignatureKind.Call, SignatureKind.Construct];
   const signatures = type === undefined ? [] : kinds.flatMap((kind) => checker.getSignaturesOfType(type, kind));
-  const found = new Map<number, Set<string>>();
+  const found = new Map<number, (readonly [string, Member])[]>();
   for (const signature of signatures.filter(({ declaration }) => !isInternal(declaration))) {
     for (const [position, parameter] of signature.getParameters().entries()) {
-      const names = OPTIONS.test(parameter.name) ? namesIn(checker, typeOf(checker, parameter)) : [];
-      if (names.length > 0) found.set(position, new Set([...(found.get(position) ?? []), ...names]));
+      const options = OPTIONS.test(parameter.name) ? optionsIn(checker, typeOf(checker, parameter)) : [];
+      if (options.length > 0) found.getOrInsert(position, []).push(...options);
     }
   }
-  return Array.from(found, ([position, names]) => ({ position, names: [...names] }));
+  const namesOf = (options: readonly (readonly [string, Member])[]) => [...new Set(options.map(([name]) => name))];
+  return Array.from(found, ([position, options]) => ({
+    position,
+    names: namesOf(options),
+    nested: namesOf(options.filter(([, option]) => optionsIn(checker, typeOf(checker, option)).length > 0)),
+  }));
 }
 
-function namesIn(checker: Checker, type: Type | undefined): string[] {
+function optionsIn(checker: Checker, type: Type | undefined): (readonly [string, Member])[] {
   const objects = type === undefined ? [] : alternativesOf(checker, type).filter(isObject);
   return objects
     .filter((one) => !hasPrivateMembers(checker, one))
     .flatMap((one) => [...membersOf(checker, one)])
-    .flatMap(([name, member]) => (isPublic(member) ? name : []));
+    .filter(([, member]) => isPublic(member));
 }
 
 function isPublic({ declarations: [declaration] }: Member): boolean {

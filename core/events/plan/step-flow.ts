@@ -1,5 +1,6 @@
 /** What a step declares about the way of its events. Planning and `config lint` know a step only by this. */
 
+import { checkMembers, checkOptionNames, type Members } from '../../kit/option-names.ts';
 import type { StepTypes } from './type-flows.ts';
 
 /** Where a step sends events, given its options. `config lint` checks the topics by it, and a reload orders the pipelines by it. */
@@ -89,3 +90,41 @@ export interface UndecidedFilter {
 }
 
 export type StepOutput = NonNullable<StepFlow['outputs']>[number];
+
+const FLOW: Members<StepFlow> = {
+  outputs: 'public',
+  passesAll: 'public',
+  stateBy: 'public',
+  reshapes: 'public',
+  needsOrder: 'internal',
+  isHeld: 'internal',
+  keepsTime: 'internal',
+  idleMs: 'public',
+  skipsRepeats: 'public',
+  rekeys: 'internal',
+  timeFrom: 'internal',
+  isEarly: 'internal',
+  spanMs: 'internal',
+  addsUp: 'internal',
+  selectsTypes: 'internal',
+  types: 'internal',
+  ids: 'internal',
+  undecidedFilters: 'internal',
+  keyedBy: 'public',
+  merges: 'internal',
+  listens: 'public',
+  ticks: 'public',
+  cron: 'public',
+  repeats: 'public',
+  needs: 'public',
+};
+const OUTPUT: Members<StepOutput> = { topic: 'public', option: 'public', gets: 'public', rekeys: 'internal' };
+
+/** With `output` for `outputs`, a later window would not wait for the step's events. @throws TypeError for an unknown name */
+export function checkFlowNames(flow: StepFlow | undefined): void {
+  checkMembers('the flow', flow, FLOW);
+  for (const output of flow?.outputs ?? []) checkMembers('an output of the flow', output, OUTPUT);
+  checkOptionNames('listens in the flow', flow?.listens, ['host', 'port', 'path']);
+  checkOptionNames('ticks in the flow', flow?.ticks, ['type', 'key', 'keyPerTick']);
+  checkOptionNames('cron in the flow', flow?.cron, ['schedule', 'timezone']);
+}

@@ -12,6 +12,7 @@
  */
 
 import { messageOf } from '../../kit/errors.ts';
+import { checkOptionNames } from '../../kit/option-names.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
 import { type CloudEvent, parseEvent } from '../envelope/envelope.ts';
@@ -49,8 +50,10 @@ export function matches(filter: RedriveFilter, letter: DeadLetter): boolean {
   );
 }
 
-/** @throws RangeError for a time that is invalid or ambiguous */
-export function checkFilter({ since, until }: RedriveFilter): void {
+/** @throws TypeError for an unknown field, which would select every letter; RangeError for a time that is invalid or ambiguous */
+export function checkFilter(filter: RedriveFilter): void {
+  checkOptionNames('the filter', filter, ['type', 'key', 'id', 'plugin', 'cause', 'since', 'until']);
+  const { since, until } = filter;
   for (const [name, time] of Object.entries({ since, until })) {
     try {
       if (time !== undefined) parseTime(time);

@@ -13,23 +13,26 @@ import { formatServer, type ServerAddress } from './connect-string.ts';
 import type { HostAddresses } from './host-addresses.ts';
 import type { OpenTransport, Transport, TransportListener } from './transport.ts';
 
-/** Options for `tls.connect` from node:tls. */
-export type ClientTls = Pick<
-  ConnectionOptions,
-  | 'ca'
-  | 'cert'
-  | 'key'
-  | 'pfx'
-  | 'passphrase'
-  /** False: the server's certificate is not checked. Default true. */
-  | 'rejectUnauthorized'
-  /** The name in the server's certificate. Default: the host of the connect string. */
-  | 'servername'
-  | 'checkServerIdentity'
-  | 'minVersion'
-  | 'maxVersion'
-  | 'ciphers'
->;
+/** node:tls ignores an unknown option, so a misspelled `ca` or `minVersion` would connect without it. */
+export const TLS_OPTIONS = [
+  ...(['ca', 'cert', 'key', 'pfx', 'passphrase', 'crl', 'secureContext', 'allowPartialTrustChain'] as const),
+  ...(['rejectUnauthorized', 'servername', 'checkServerIdentity', 'minVersion', 'maxVersion', 'ciphers'] as const),
+  ...([
+    'sigalgs',
+    'ecdhCurve',
+    'minDHSize',
+    'secureOptions',
+    'secureProtocol',
+    'ALPNProtocols',
+    'enableTrace',
+  ] as const),
+];
+
+/**
+ * Options for `tls.connect` from node:tls. With `rejectUnauthorized: false`, the server's certificate is not checked. `servername` is the
+ * name in that certificate, by default the host of the connect string.
+ */
+export type ClientTls = Pick<ConnectionOptions, (typeof TLS_OPTIONS)[number]>;
 
 interface SocketKind {
   /** Starts to connect to an address of the server. */

@@ -3,6 +3,7 @@
 import { writeMultiOps, writeMultiReadOps } from '../../../core/ensemble/jute/multi.ts';
 import { OpCode } from '../../../core/ensemble/jute/op-code.ts';
 import { errorFromZkCode } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { CallOptions } from '../requests/call-options.ts';
 import { checkPath } from '../requests/path.ts';
 import { MULTI_READ_REPLY, MULTI_REPLY, NAMES_REPLY, type ReadResult } from '../requests/replies.ts';
@@ -39,7 +40,9 @@ export async function multiRead(
   ops: readonly ReadOp[],
   options: CallOptions,
 ): Promise<readonly ReadResult[]> {
-  const body = ops.map(({ type, path }) => {
+  const body = ops.map((op) => {
+    checkOptionNames('a read of multiRead', op, ['type', 'path']);
+    const { type, path } = op;
     checkPath(path);
     return { type: OpCode[type], path: requester.chroot.toServer(path) };
   });

@@ -153,7 +153,13 @@ export class ServiceDiscovery {
   }
 }
 
+const INSTANCE = [
+  ...['name', 'id', 'address', 'port', 'sslPort', 'payload'],
+  ...['registrationTimeUTC', 'serviceType', 'uriSpec', 'enabled'],
+];
+
 function completed(description: InstanceDescription, client: Client): ServiceInstance {
+  checkOptionNames('register', description, INSTANCE);
   return {
     id: makeGuid(client.clock),
     port: null,
@@ -195,6 +201,7 @@ class Registered implements Registration {
   }
 
   async update(changes: Partial<ServiceInstance>): Promise<void> {
+    checkOptionNames('update', changes, INSTANCE);
     const { name, id, serviceType } = this.instance;
     this.instance = { ...this.instance, ...changes, name, id, serviceType };
     await persist(this.#client, () => this.#client.setData(this.#path, formatInstance(this.instance)));

@@ -6,6 +6,7 @@
 import type { MultiOp, MultiResult } from '../../../core/ensemble/jute/multi.ts';
 import { OpCode } from '../../../core/ensemble/jute/op-code.ts';
 import { type Applied, EnsembleError, type OutcomeCode } from '../../../core/kit/errors.ts';
+import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { outcomeOf } from '../session/pending-request.ts';
 import { ANY_VERSION } from './call-options.ts';
 import { type CreateOptions, makeCreate } from './create-request.ts';
@@ -48,8 +49,17 @@ export function changesOnce(ops: readonly TransactionOp[]): boolean {
   return ops.some((op) => op.type === 'setData' && (op.version ?? ANY_VERSION) >= 0);
 }
 
+const MEMBERS: Readonly<Record<TransactionOp['type'], readonly string[]>> = {
+  create: ['type', 'path', 'data', 'mode', 'acl', 'ttlMs'],
+  delete: ['type', 'path', 'version'],
+  setData: ['type', 'path', 'data', 'version'],
+  check: ['type', 'path', 'version'],
+};
+
 /** @throws EnsembleError BAD_ARGUMENTS for a path or TTL that no server would accept */
 export function toMultiOp(op: TransactionOp, chroot: Chroot): MultiOp {
+  // With a misspelled `version`, it would change any version.
+  if (Object.hasOwn(MEMBERS, op.type)) checkOptionNames(`${op.type} in a transaction`, op, MEMBERS[op.type]);
   if (op.type === 'create') {
     const { path, data = null } = op;
     return makeCreate({ path, data, options: op, chroot, plainOp: OpCode.create2 });

@@ -114,6 +114,6 @@ function toTransactionOp(op: ZnodeOp): TransactionOp {
       return { type: 'setData', path: op.path, data: op.data, version: op.version };
     case 'delete':
     case 'check':
-      return op;
+      return { type: op.type, path: op.path, version: op.version };
   }
 }

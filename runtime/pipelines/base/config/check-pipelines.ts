@@ -15,7 +15,7 @@ import {
 } from '../../../../core/events/plan/config-shape.ts';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
-import type { StepFlow } from '../../../../core/events/plan/step-flow.ts';
+import { checkFlowNames, type StepFlow } from '../../../../core/events/plan/step-flow.ts';
 import type { KeptTableOutline } from '../../../../core/events/state/kept-values.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
@@ -480,7 +480,9 @@ async function checkStep<Step>(
 
 function declaredFlow({ plugin, recipe, options }: CheckedStep<unknown>): StepFlow | undefined {
   try {
-    return recipe.flow?.(options);
+    const flow = recipe.flow?.(options);
+    checkFlowNames(flow);
+    return flow;
   } catch (cause) {
     throw new PluginError(plugin, 'flow', cause);
   }
