@@ -85,8 +85,8 @@ function openSqlite(): Database {
 }
 
 async function openPglite(): Promise<Database> {
-  const require = createRequire(resolve('package.json'));
-  const [{ PGlite }, { live }] = [require('@electric-sql/pglite'), require('@electric-sql/pglite/live')];
+  const load = createRequire(resolve('package.json'));
+  const [{ PGlite }, { live }] = [load('@electric-sql/pglite'), load('@electric-sql/pglite/live')];
   const database = await PGlite.create('data', { extensions: { live } });
   await database.exec(SCHEMA);
   return {
