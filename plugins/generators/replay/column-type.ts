@@ -4,11 +4,13 @@
  * It holds numbers if each value is one, in one notation: `1234.5`, `1,234.5` or `1.234,5`, also in full-width digits. Among them
  * `(5)` and `5-` are negative, and amounts may have a currency sign if it is the same one. It stays text, as written, if numbers would lose something: codes with leading zeros (`00185`) or an
  * E inside (`1E10`), phone numbers, and more digits than a number can hold. Missing values (`NA`, `-`,
- * `#DIV/0!`) stay as they are and do not count.
+ * `#DIV/0!`) do not count, and stay as they are here. The events have null for them.
  *
  * `1,004` and `1.234` can be read in two ways. Other columns decide, then the separator. If it remains open, that is an error, and
  * so are a few odd values in a column of numbers. The user can name a column's type.
  */
+
+import { isMissing } from 'threadkeeper/plugin';
 
 export type Cell = string | number;
 export const COLUMN_TYPES = ['string', 'number'] as const;
@@ -25,6 +27,7 @@ interface ColumnOptions {
 interface TypedColumn {
   readonly name: string;
   readonly cells: readonly Cell[];
+  readonly hasNumbers: boolean;
 }
 
 /** Up to this share of odd values, a column of text was probably meant to hold numbers. */
@@ -37,7 +40,7 @@ const NUMBER: Readonly<Record<DecimalMark, RegExp>> = {
 const UNUSUAL = /^\(|[^ -~]|-$/;
 /** Negative numbers in accounting and SAP notation. */
 const NEGATIVE = /^(?:\(([\d.,]+)\)|([\d.,]+)-)$/;
-const MISSING = /^(?:n\/?a|nan|null|none|[-+]?inf(?:inity)?|#(?:div\/0!|value!|ref!|name\?|num!|null!|n\/a)|[-?])?$/i;
+const INFINITE = /^[-+]?inf(?:inity)?$/i;
 /** Before or after the number: `$`, `€`, `R$`, `US$`. */
 const CURRENCY = /[ \u00a0\u202f]?((?:\b[A-Z]{1,3})?\p{Sc})[ \u00a0\u202f]*/u;
 const AMOUNT = /^[-+\u2212( ]*(?:[A-Z]{1,3})?\p{Sc}[^\p{Sc}]*$|^[^\p{Sc}]*\p{Sc}[) ]*$/u;
@@ -62,7 +65,8 @@ export function typedColumns(
     if (open !== undefined && mark === null)
       throw new Error(`column ${name}: ${open} can be read in two ways: set decimal to "." or ","`);
     const own = marks.length < 2 ? marks[0] : (mark ?? '.');
-    return { name, cells: own === undefined ? cells.map(textOf) : cells.map((cell) => numberOf(cell, own)) };
+    if (own === undefined) return { name, cells: cells.map(textOf), hasNumbers: false };
+    return { name, cells: cells.map((cell) => numberOf(cell, own)), hasNumbers: true };
   });
 }
 
@@ -104,8 +108,13 @@ function withoutCurrency(written: readonly string[]): {
 
 /** For values that are meant as numbers, so they are neither codes nor labels. Only the user may let them lose digits. */
 function marksOfAmounts(cells: readonly string[], type: ColumnType | undefined): readonly DecimalMark[] {
-  const values = cells.map(numeral).filter((cell) => !MISSING.test(cell));
+  const values = cells.map(numeral).filter((cell) => !isMarker(cell));
   return type === undefined && (values.length === 0 || values.some(losesDigits)) ? [] : marksThatFit(values);
+}
+
+/** Whether the cell is empty, or has what programs write in place of a number. */
+function isMarker(cell: string): boolean {
+  return isMissing(cell) || INFINITE.test(cell.trim());
 }
 
 function unpadded(cell: string): string {
@@ -118,7 +127,7 @@ function textOf(cell: string): string {
 
 function numberOf(cell: string, mark: DecimalMark): Cell {
   const text = numeral(cell);
-  return MISSING.test(text) ? cell : Number(plain(text, mark));
+  return isMarker(text) ? cell : Number(plain(text, mark));
 }
 
 /** Normalizes a number to ASCII, with a leading minus. */
@@ -139,8 +148,8 @@ function plain(text: string, mark: DecimalMark): string {
 /** The decimal marks with which all values are numbers; empty for a column of text. */
 function marksOf(cells: readonly string[]): readonly DecimalMark[] {
   // Most text columns fail this check immediately.
-  if (!cells.every((cell) => isNumber(cell) || MISSING.test(cell.trim()))) return [];
-  const written = cells.map((cell) => cell.trim()).filter((cell) => !MISSING.test(cell));
+  if (!cells.every((cell) => isNumber(cell) || isMarker(cell))) return [];
+  const written = cells.map((cell) => cell.trim()).filter((cell) => !isMarker(cell));
   // If all values look like (1), they are labels.
   if (written.every((cell) => NEGATIVE.test(cell))) return [];
   const values = written.map(numeral);
@@ -159,13 +168,14 @@ function isNumber(cell: string): boolean {
   return NUMBER['.'].test(value) || NUMBER[','].test(value);
 }
 
-/** The first value that is not a number, if at most this share of them are not. */
+/** The first value that is not a number, if at most this share of them are not. Missing values do not count. */
 function oddOf(cells: readonly string[], share: number): string | undefined {
+  const values = cells.filter((cell) => !isMarker(cell));
   let odd: string | undefined;
-  let left = cells.length * share;
-  for (const cell of cells) {
-    if (isNumber(cell) || MISSING.test(cell.trim())) continue;
-    odd ??= cell.slice(0, 80);
+  let left = values.length * share;
+  for (const value of values) {
+    if (isNumber(value)) continue;
+    odd ??= value.slice(0, 80);
     left -= 1;
     if (left < 0) return undefined;
   }

@@ -9,6 +9,7 @@
  * |---|---|
  * | separator | comma, semicolon, tab or `\|`, whichever yields the `time` column. Titles above the header and empty rows are skipped |
  * | columns | numbers if every value is one (`1234.5`, `1,234.5` or `1.234,5`, also with one currency sign; `(5)` and `5-` are negative; full-width digits work too). Otherwise they stay strings: `00185`, `1E10`. For version numbers such as `1.10`, set `columns` |
+ * | missing numbers | `null`: an empty cell in a column of numbers, or a marker there, such as `NA`, `-`, `\N`, `inf` or `#DIV/0!`. Other columns keep them as strings |
  * | a column without a name | named by its position, such as `column_1`, or left out if it is empty |
  * | times | ISO 8601, `5/1/24` and other dates with numbers or a month's name, `202405`, `240501`, Unix time in seconds to nanoseconds, years, and spreadsheet serial dates. Times without an offset are in `timezone`. A time of day is combined with the `date` column |
  * | 64-bit ids | strings with all their digits, in JSON too |
@@ -171,13 +172,13 @@ async function untilThere(path: string, { clock, signal, report }: StepContext):
 
 type EventShape = Pick<Options, 'type' | 'id' | 'key'> & { readonly round: number };
 
-function toEvent({ row, timeMs }: TimedRow, { type, id, key, round }: EventShape): EventInit {
-  const rowId = stringIn(row, id);
-  const rowKey = stringIn(row, key);
+function toEvent({ data, timeMs }: TimedRow, { type, id, key, round }: EventShape): EventInit {
+  const rowId = stringIn(data, id);
+  const rowKey = stringIn(data, key);
   return {
     type,
     time: new Date(timeMs).toISOString(),
-    data: row,
+    data,
     // Events of later rounds are new events, so they need new ids.
     ...(rowId === '' ? {} : { id: round === 1 ? rowId : `${rowId}~${round}` }),
     ...(rowKey === '' ? {} : { partitionkey: rowKey }),

@@ -36,6 +36,8 @@ export interface TableOptions {
 
 interface Table {
   readonly rows: readonly Readonly<Record<string, Cell>>[];
+  /** The columns in which each string is a missing number. */
+  readonly numeric: readonly string[];
   /** The line in which a row begins, from 1. Parses the table again, so it is for errors only. */
   readonly lineOf: (index: number) => number;
 }
@@ -44,7 +46,7 @@ interface Table {
 export function parseTable(content: string, { column, decimal, types }: TableOptions): Table {
   const { format, head, headerAt } = layoutOf(content, column);
   if (headerAt === -1) {
-    if (head.length === 0) return { rows: [], lineOf: () => 1 };
+    if (head.length === 0) return { rows: [], numeric: [], lineOf: () => 1 };
     throw new Error(`no column is named ${column}; the first line has ${head[0]?.join(', ')}`);
   }
   const [header = [], ...records] = recordsOf(content, format).slice(headerAt);
@@ -65,7 +67,7 @@ export function parseTable(content: string, { column, decimal, types }: TableOpt
   });
   const named = columns.filter(({ name }) => name !== '');
   const rows = records.map((_, row) => Object.fromEntries(named.map(({ name, cells }) => [name, cells[row] ?? ''])));
-  return { rows, lineOf };
+  return { rows, numeric: named.flatMap(({ name, hasNumbers }) => (hasNumbers ? name : [])), lineOf };
 }
 
 /** @throws Error for a name that matches no column */

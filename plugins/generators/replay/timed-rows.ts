@@ -30,7 +30,10 @@ interface RowReadOptions extends Omit<TimeRules, 'warn'> {
 }
 
 export interface TimedRow {
+  /** Its missing numbers are as they are written. So a checkpoint still knows it when later rows change the type of an empty column. */
   readonly row: Row;
+  /** The same, with null for those. */
+  readonly data: Row;
   readonly timeMs: number;
 }
 
@@ -71,7 +74,11 @@ function textIn(bytes: Uint8Array, encoding: string | null): string {
 /** @throws Error that names the line */
 function timedRows(bytes: Uint8Array, path: string, reading: RowReadOptions & TimeRules): readonly TimedRow[] {
   const { time, decimal, columns: types, encoding, warn } = reading;
-  const { rows, placeOf } = parseRows(textIn(bytes, encoding), path, { column: time[0] ?? '', decimal, types });
+  const {
+    rows,
+    numeric = [],
+    placeOf,
+  } = parseRows(textIn(bytes, encoding), path, { column: time[0] ?? '', decimal, types });
   const columns = timeColumnsOf(rows, time);
   for (const column of columns) {
     const lacking = rows.findIndex((row) => valueIn(row, column) === undefined);
@@ -86,18 +93,27 @@ function timedRows(bytes: Uint8Array, path: string, reading: RowReadOptions & Ti
   const texts = rows.map((row) => writtenTime(columns.map((column) => valueIn(row, column))));
   try {
     const times = timesOf(texts, { ...reading, warn: (problem) => warn(`column ${name}: ${problem}`) });
-    return rows.map((row, index) => ({ row, timeMs: times[index] ?? 0 })).sort((a, b) => a.timeMs - b.timeMs);
+    const timed = rows.map((row, index) => ({ row, data: withNulls(row, numeric), timeMs: times[index] ?? 0 }));
+    return timed.sort((a, b) => a.timeMs - b.timeMs);
   } catch (error) {
     if (!(error instanceof TimeColumnError)) throw error;
-    const hint = TIME_OF_DAY.test(texts[error.index] ?? '') ? `; name the date too: "time": ["date", "${name}"]` : '';
+    const lacksDate = columns.length === 1 && TIME_OF_DAY.test(texts[error.index] ?? '');
+    const hint = lacksDate ? `; name the date too: "time": ["${name === 'date' ? 'day' : 'date'}", "${name}"]` : '';
     throw new Error(`${placeOf(error.index)}: ${name}: ${error.message}${hint}`, { cause: error });
   }
 }
 
-/** A time of day belongs to the column `date`, if there is one. */
+function withNulls(row: Row, numeric: readonly string[]): Row {
+  const missing = numeric.filter((name) => typeof row[name] === 'string');
+  return missing.length === 0 ? row : { ...row, ...Object.fromEntries(missing.map((name) => [name, null])) };
+}
+
+/** A time of day belongs to the column `date`, if there is one, and that is not the time of day itself. */
 function timeColumnsOf([first = {}]: readonly Row[], named: readonly string[]): readonly string[] {
-  const isTimeOfDay = TIME_OF_DAY.test(writtenTime(named.map((column) => valueIn(first, column))));
-  return isTimeOfDay && valueIn(first, 'date') !== undefined ? ['date', ...named] : named;
+  const isTimeOfDay = (columns: readonly string[]): boolean =>
+    TIME_OF_DAY.test(writtenTime(columns.map((column) => valueIn(first, column))));
+  const hasDate = valueIn(first, 'date') !== undefined && !isTimeOfDay(['date']);
+  return hasDate && isTimeOfDay(named) ? ['date', ...named] : named;
 }
 
 function namesIn(row: Row = {}): string {
@@ -108,6 +124,8 @@ export type Row = Readonly<Record<string, unknown>>;
 
 interface Rows {
   readonly rows: readonly Row[];
+  /** Of a table: its columns of numbers. */
+  readonly numeric?: readonly string[];
   /** `line 3`, or `row 3` of a list. */
   readonly placeOf: (index: number) => string;
 }
@@ -126,8 +144,8 @@ function parseRows(content: string, path: string, options: TableOptions): Rows {
   if (isJson && Object.keys(options.types).length > 0)
     throw new Error('the option columns is only for tables: JSON has its own types');
   if (isJson) return jsonRows(content);
-  const { rows, lineOf } = parseTable(content, options);
-  return { rows, placeOf: (index) => `line ${lineOf(index)}` };
+  const { rows, numeric, lineOf } = parseTable(content, options);
+  return { rows, numeric, placeOf: (index) => `line ${lineOf(index)}` };
 }
 
 /** If the first line is a complete value, each line must be one. */

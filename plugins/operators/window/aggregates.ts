@@ -3,11 +3,11 @@
  *
  * `{ "by": "count" }` counts events. `sum`, `min`, `max`, `mean`, `first` and `last` need a part (`{ "by": "sum", "of": "data.amount" }`);
  * `first` and `last` go by event time. `collect` lists the values as they arrive, or the first `max`. An event without the part
- * only counts for `count`. As in SQL, aggregates of numbers leave out missing values (null, an empty cell, `NA`), and so does a `count`
- * with a part, which leaves out `false` too. Any other value that is not a number fails the event. `distinct` and `percentile` also store pieces beside the window.
+ * only counts for `count`. As in SQL, aggregates of numbers leave out missing values (null, an empty cell, `NA`). Any other value that is not a
+ * number fails the event. A `count` with a part leaves out only null and `false`. `distinct` and `percentile` also store pieces beside the window.
  */
 
-import { checked, isMissing, number, object, oneOf, optional, text, type ValuesOf } from 'threadkeeper/plugin';
+import { checked, number, object, oneOf, optional, text, type ValuesOf } from 'threadkeeper/plugin';
 import { asNumber } from '../../../core/events/envelope/parts.ts';
 import { DISTINCT, distinctPiece } from './distinct.ts';
 import { percentile } from './percentile.ts';
@@ -246,7 +246,7 @@ export function valueFor({ by, of, take }: AggregateRule, timed: TimedValue): un
   }
   if (NEED_NUMBERS.has(by)) return asNumber(value, timed, of) ?? undefined;
   if (by === 'distinct') return distinctPiece(value);
-  return by === 'count' && (value === false || isMissing(value)) ? undefined : value;
+  return by === 'count' && (value === false || value === null) ? undefined : value;
 }
 
 export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator, pieces: Pieces): Accumulator {

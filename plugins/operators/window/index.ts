@@ -13,7 +13,7 @@
  *
  * | rule of `aggregates` | result |
  * |---|---|
- * | `{ "by": "count" }` | the number of events, or with `of`, the number that have a value in that part |
+ * | `{ "by": "count" }` | the number of events, or with `of`, the number that have that part, unless it is `null` or `false` |
  * | `{ "by": "sum", "of": "data.total" }`, also `min`, `max`, `mean` | the aggregate of a numeric part |
  * | `{ "by": "max", "of": "data.price", "take": "data.bidder" }`, also `min` | that part of the event with the extreme value. In a tie, the earliest event wins, and then the part whose JSON sorts first |
  * | `{ "by": "first", "of": "data.city" }`, also `last` | the value of the first or last event, by event time |

@@ -152,7 +152,7 @@ t('a Date lasts in the dead letter of a value that has waited', async () => {
   assert.equal(valuesIn('out'), [2001]);
 });
 
-t('count takes NA, none and nan for words, and leaves out blanks and the other markers', async () => {
+t('count leaves out only null, undefined and false', async () => {
   const words = topicOf<unknown>('words');
   const counts = definePipeline('counts', (from) =>
     from(words)
@@ -165,7 +165,8 @@ t('count takes NA, none and nan for words, and leaves out blanks and the other m
   await run(counts);
   const all = ['NA', 'None', 'nan', false, 0, '', ' ', '-', '?', 'n/a', 'null', null];
   await topology.publish(words, [...all.map((word) => at(1, `<${word}>`, word)), at(10, 'end', null)]);
-  assert.equal(valuesIn('out').toSorted(), ['<0>', '<NA>', '<None>', '<nan>']);
+  const counted = all.filter((word) => word !== null && word !== false).map((word) => `<${word}>`);
+  assert.equal(valuesIn('out').toSorted(), counted.toSorted());
 });
 
 t('a rule with where takes only the values that it accepts, and calls no other function for the rest', async () => {

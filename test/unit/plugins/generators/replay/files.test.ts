@@ -157,7 +157,7 @@ files('a column holds only numbers, or its text stays as written', async () => {
     ],
     [
       ['1', '', 'NA', '-', '2.5'],
-      [1, '', 'NA', '-', 2.5],
+      [1, null, null, null, 2.5],
     ],
     [
       ['.5', '-1e3', '1.5E-7', '1e+21'],
@@ -248,7 +248,7 @@ files('a file that has changed in another way waits for a choice, which counts o
 files('the option columns sets the type of a column', async () => {
   assert.equal((await column(['1.9', '1.10'], { columns: { v: 'string' } })).values, ['1.9', '1.10']);
   const asNumber = { columns: { V: 'number' } };
-  assert.equal((await column(['007', '1E3', 'NA'], asNumber)).values, [7, 1000, 'NA']);
+  assert.equal((await column(['007', '1E3', 'NA'], asNumber)).values, [7, 1000, null]);
   await assert.rejects(column(['7', 'seven'], asNumber), /column v has "seven" among its numbers/);
   await assert.rejects(column(['1.5', '2,5'], { ...asNumber, separator: ';' }), /writes its numbers in several ways/);
   await assert.rejects(column(['7'], { columns: { w: 'string' } }), /no column is named w; the header has time, v/);
@@ -459,7 +459,7 @@ files('a time may be spread over several columns', async () => {
 
 files('amounts in one currency are numbers, and mixed currencies are refused', async () => {
   for (const [separator, written, values] of [
-    [',', ['"£2,000.10"', '(£7.5)', '-£1', '£-2', ' £ (3.00)', '', '4'], [2000.1, -7.5, -1, -2, -3, '', 4]],
+    [',', ['"£2,000.10"', '(£7.5)', '-£1', '£-2', ' £ (3.00)', '', '4'], [2000.1, -7.5, -1, -2, -3, null, 4]],
     [';', ['1.234,50\u00a0€', '-3,10 €'], [1234.5, -3.1]],
     [';', ['R$ 10,90'], [10.9]],
     [',', ['$HOME', '$', '1$2'], ['$HOME', '$', '1$2']],
@@ -521,6 +521,31 @@ files('an unusable file is refused with the line and the reason', async () => {
     assert.ok(found.includes(`${name}: `) && found.includes(reason), found);
   }
   assert.match(await refusal('named.csv', 'time\n', { encoding: 'cp1' }), /a text encoding such as windows-1252/);
+});
+
+files('a missing number is null, whatever marks it, and a column of words keeps its strings', async () => {
+  const markers = ['', ' ', 'NA', 'n/a', 'NaN', 'NULL', 'None', '-', '?', '\\N', '-inf', '#DIV/0!'];
+  assert.equal((await column(['0', ...markers])).values, [0, ...markers.map(() => null)]);
+  assert.equal((await column(['DE', 'NA', '', '-'])).values, ['DE', 'NA', '', '-']);
+});
+
+files('a file that grows is continued, although its empty column now has a number', async () => {
+  const table = 'time,v,n\n2020-01-01,a,\n';
+  const [checkpoint] = (await resumed(table, null)).checkpoints;
+  assert.is((await resumed(`${table}2020-01-02,b,1\n`, checkpoint)).values, 'b');
+});
+
+files('a mostly empty column is judged by the values that it has', async () => {
+  const empty = Array<string>(20).fill('');
+  for (const word of ['estimated', '09:15']) assert.equal((await column([word, ...empty])).values, [word, ...empty]);
+  await assert.rejects(column([...Array(10).fill('1'), 'l2', ...empty]), /has "l2" among its numbers/);
+});
+
+files('a time of day without a date is quoted once, with a hint that would help', async () => {
+  const alone = await refusal('alone.csv', 'date,n\n09:15,1', { time: 'date' });
+  assert.match(alone, 'line 2: date: expected a time such as 2024-05-01T10:00:00Z, found "09:15"; name the date too');
+  assert.match(alone, '"time": ["day", "date"]');
+  assert.match(await refusal('gap.csv', 'date,time\n2024-05-01,09:00\n,09:15'), /line 3: .* found "09:15"$/);
 });
 
 files.run();
