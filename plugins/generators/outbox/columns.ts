@@ -112,7 +112,8 @@ export function idOf({ id }: Row): string {
 
 /** Drivers return some column types as values that JSON lacks. */
 export function plain(value: unknown): unknown {
-  if (value instanceof Date) return value.toJSON();
+  if (value instanceof Date || value instanceof Temporal.Instant) return value.toJSON();
+  if (value instanceof Temporal.ZonedDateTime) return value.toString({ timeZoneName: 'never', calendarName: 'never' });
   if (isBytes(value)) return new TextDecoder().decode(value);
   return typeof value === 'bigint' ? String(value) : (value ?? null);
 }

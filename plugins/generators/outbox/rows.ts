@@ -30,6 +30,11 @@ const LETTER_BYTES_MAX = 64 << 10;
 const READ_AGAIN_MS = 60_000;
 /** Integers, UUIDs of version 7, and ULIDs. */
 const ORDERED_ID = /^(-?\d+|[\da-f]{8}-[\da-f]{4}-7[\da-f-]{21}|0[\dA-HJKMNP-TV-Z]{25})$/i;
+/** The usual names of the column with a row's time of creation, the best first. Underscores are ignored. */
+const CREATION_NAMES = [
+  /^(?:date|time)?(?:created?|creation|insert(?:ed)?|enqueued|added)(?:at|on|date|time|timestamp|ts)?(?:utc)?$/i,
+  /^(?:occurr?ed(?:at|on)?|timestamp|time|ts)(?:utc)?$/i,
+];
 
 export class OutboxTable {
   readonly #name: string;
@@ -138,7 +143,9 @@ export class OutboxTable {
     const ids = rows.map(idOf);
     if (ids.every((id, at) => ORDERED_ID.test(id) && !(Number(id) < Number(ids[at - 1])))) return;
     const problem = "has ids without an order, so a key's events could overtake each other";
-    const fix = 'Set the option orderColumn to a column that rises with each row, or to "id" to accept any order';
+    const created = creationColumnOf(rows);
+    const rising = created === undefined ? 'a column that rises with each row' : optionFor(created);
+    const fix = `Set the option orderColumn to ${rising}, or to "id" to accept any order`;
     throw new Error(`table ${this.#name} ${problem}. ${fix}`);
   }
 
@@ -148,6 +155,17 @@ export class OutboxTable {
     const problem = 'uses the ids of deleted rows again, so new events can be taken for duplicates';
     this.#context.log.warn(`table ${this.#name} ${problem}: in SQLite, use AUTOINCREMENT`);
   }
+}
+
+function creationColumnOf(rows: readonly Row[]): string | undefined {
+  const filled = Object.keys(rows[0] ?? {}).filter((name) => rows.every((row) => row[name] != null));
+  return CREATION_NAMES.flatMap((usual) => filled.filter((name) => usual.test(name.replaceAll('_', ''))))[0];
+}
+
+/** PostgreSQL needs quotes for capitals, and MySQL would take those for a string. */
+function optionFor(column: string): string {
+  const quoted = /[A-Z]/.test(column) ? ` (in PostgreSQL, ${JSON.stringify(`"${column}"`)})` : '';
+  return `"${column}"${quoted}`;
 }
 
 /** Another generator may have left the checkpoint. */
