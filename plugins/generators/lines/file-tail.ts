@@ -1,5 +1,5 @@
 /**
- * The `file-tail` generator: emits an event for each line that is appended to a file, or to the files in a directory.
+ * The `file-tail` generator: emits an event for each line that is appended to a file, or to the files in a directory. It skips blank lines.
  *
  *     { "use": "file-tail", "options": { "path": "/var/log/nginx", "match": "access", "format": "text" } }
  *

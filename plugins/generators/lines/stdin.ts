@@ -1,5 +1,5 @@
 /**
- * The `stdin` generator: emits an event for each line of standard input.
+ * The `stdin` generator: emits an event for each line of standard input. It skips blank lines.
  *
  *     { "use": "stdin", "options": { "format": "json", "key": "data._SYSTEMD_UNIT" } }
  *
