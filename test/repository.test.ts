@@ -120,7 +120,6 @@ const SEARCHES_MESSAGE =
   /(?:\bmessage|\bmessageOf\(\w+\)|\bString\(error\))\??\.(?:includes|startsWith|endsWith|indexOf|match|replace|split)\(|\.(?:test|exec)\((?:[\w.?]*\bmessage(?:Of)?\b|String\(error\))/;
 /** The files that may search a message, each with its reason. All others use `code`, so that we can reword our messages. */
 const MESSAGE_READERS: Readonly<Record<string, string>> = {
-  'core/events/envelope/json-change.ts': 'errors of V8',
   'core/events/results/redrive.ts': "the user's own filter",
   'core/hooks/context-log.ts': 'groups similar lines, whatever the wording, and fills their placeholders',
   'core/kit/config-problems.ts': "an issue of a Standard Schema or a plugin's field has only a message",
@@ -128,7 +127,6 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'core/kit/errors.ts': 'stored dead letters have only the whole message',
   'core/kit/fields.ts': "hides a secret, also in the message of a plugin's field",
   'plugins/propagators/kafka/index.ts': 'errors of Node.js',
-  'plugins/runs/values.ts': 'errors of V8',
   'runtime/app/data/backup/copy.ts': 'replaces a temporary path, whatever the wording',
   'runtime/pipelines/base/handler/handler-pool.ts': 'errors of Node.js and Piscina',
   'runtime/events/registry/parse-schema.ts': 'errors of V8',

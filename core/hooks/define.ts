@@ -30,6 +30,7 @@ import type {
   StepContext,
   StepRecipe,
 } from './steps.ts';
+import type { Storable } from './storable.ts';
 import { andThen, isTopicDefinition, type Maybe, type TopicRef } from './topic-definition.ts';
 import {
   type EmitsMatch,
@@ -369,7 +370,8 @@ export function defineHandler<
   > &
     NoInfer<KeyChangesMatch<HasEntries, HasLabels, OfEvent | OfTimer | OfFailure | OfTask>> &
     NoInfer<EmitsMatch<OfEvent | OfTimer | OfBatch | OfFailure | OfTask>> &
-    NoInfer<TasksMatch<HasTasks, OfEvent | OfTimer | OfFailure | OfTask, TaskData>>,
+    NoInfer<TasksMatch<HasTasks, OfEvent | OfTimer | OfFailure | OfTask, TaskData>> &
+    NoInfer<Storable<[HasTasks] extends [true] ? TaskResult : unknown>>,
 ): Plugin {
   const { name, concurrency, state, failures, tasks, entries, labels, view, topic } = definition;
   const { timeoutMs, retry, limits, limiter, priorities, keepHandledMs, file, threads, batchMax, batchWaitMs } =

@@ -3,7 +3,7 @@
  */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
-import { USUAL_AHEAD_MS } from '../events/operators/event-clock.ts';
+import { ANY_AHEAD_MS, USUAL_AHEAD_MS } from '../events/operators/event-clock.ts';
 import { derived, type Field, number, optional, text } from '../kit/fields.ts';
 import type { Discard, OperatorOutput } from './operator.ts';
 import type { Clock, PluginLog } from './steps.ts';
@@ -47,11 +47,11 @@ export function partlyLateDiscard(id: string, time: string | undefined): Discard
 }
 
 /** @internal */
-export const AHEAD_FIELD = derived<number | undefined>(number({ min: 0, max: 1e15, whole: true }));
+export const AHEAD_FIELD = derived<number | undefined>(number({ min: 0, max: ANY_AHEAD_MS, whole: true }));
 
 /** @internal What the option `aheadMs` of `window` or `join` means. A test may use any times, whatever its virtual clock says. */
 export function aheadRulesOf(aheadMs: number | undefined, { isVirtual }: Pick<Clock, 'isVirtual'>) {
-  if (aheadMs !== undefined || isVirtual === true) return { aheadMs: aheadMs ?? DEFAULT_AHEAD_MS };
+  if (aheadMs !== undefined || isVirtual === true) return { aheadMs: aheadMs ?? ANY_AHEAD_MS };
   return { aheadMs: USUAL_AHEAD_MS, distrustsAhead: true };
 }
 

@@ -5,17 +5,20 @@ import { JSON_LEVELS_MAX } from './json-text.ts';
 /** Of an event's data, on a durable topic. */
 export const EVENT_LEVELS_MAX = 64;
 
-const TOO_DEEP = `the data is nested too deeply: use at most ${EVENT_LEVELS_MAX} levels in an event, and ${JSON_LEVELS_MAX} in a state or a result`;
+export function tooDeepError(): RangeError {
+  const limits = `${EVENT_LEVELS_MAX} levels in an event, and ${JSON_LEVELS_MAX} in a state or a result`;
+  return new RangeError(`the data is nested too deeply: use at most ${limits}`);
+}
 
 /** Returns any other error as it is. */
 export function explainOverflow(error: unknown): unknown {
-  return String(error).startsWith('RangeError: Maximum call stack') ? new RangeError(TOO_DEEP) : error;
+  return String(error).startsWith('RangeError: Maximum call stack') ? tooDeepError() : error;
 }
 
 /** `JSON.stringify` for the user's data. */
-export function stringifyData(value: unknown, replacer?: (name: string, value: unknown) => unknown): string {
+export function stringifyData(value: unknown): string {
   try {
-    return JSON.stringify(value, replacer);
+    return JSON.stringify(value);
   } catch (error) {
     throw explainOverflow(error);
   }

@@ -1,30 +1,38 @@
-/** JSON that refuses what it would silently drop, or turn into `{}` or null. */
+/** JSON that refuses what it would silently drop or change. plain-data.ts has the rule. */
 
-import { stringifyData } from './deep-data.ts';
+import { tooDeepError } from './deep-data.ts';
+import { JSON_LEVELS_MAX } from './json-text.ts';
+import { type Change, describeChange, findChange, GAP, TOO_DEEP } from './plain-data.ts';
 
-/** A Date comes back as a string. That is wrong in a state, which the same code reads again. */
-export type Dates = 'as strings' | 'refused';
+/** A Date comes back as a string, and an instance as a plain object. That is wrong in a state, which the same code reads again. */
+export type Takes = 'plain data' | 'JSON forms';
+
+/** A gap in a list becomes null, as in the result of a `Promise.all` whose calls return nothing. */
+const REFUSED: Readonly<Record<Takes, (change: Change) => boolean>> = {
+  'plain data': (change) => change !== GAP,
+  'JSON forms': (change) => change !== GAP && change.isLoss,
+};
 
 /** Ends the walk through a circular value. */
 const PLAIN_DEPTH_MAX = 32;
+/** It leaves room for the records around a user's value. */
+const DEPTH_MAX = 1.5 * JSON_LEVELS_MAX;
 
-/** @throws TypeError with the value's path. @param what  for the message, in the plural */
-export function losslessJson(whole: unknown, what: string, dates: Dates = 'as strings'): string {
-  // A replacer makes `stringify` several times slower.
-  if (isPlain(whole, PLAIN_DEPTH_MAX)) return JSON.stringify(whole);
-  const paths = new Map<unknown, string>();
-  return stringifyData(whole, function (this: Readonly<Record<string, unknown>>, name: string, value: unknown) {
-    const lost = lostIn(this[name], value, dates);
-    if (lost === null && (typeof value !== 'object' || value === null)) return value;
-    const above = paths.get(this);
-    const path = above ? `${above}.${name}` : name;
-    if (lost !== null) throw new TypeError(`${what} hold JSON, and ${path || 'a value'} is ${lost}`);
-    paths.set(value, path);
-    return value;
-  });
+/** @throws TypeError with the value's path; RangeError if it is too deep. @param what  for the message, in the plural */
+export function losslessJson(whole: unknown, what: string, takes: Takes = 'JSON forms'): string {
+  const fault = faultInJson(whole, takes);
+  if (fault !== null) throw new TypeError(`${what} hold JSON, and ${fault}`);
+  return JSON.stringify(whole);
 }
 
-/** True only for values in which the replacer would find nothing. */
+/** Such as `cart.0.tags is a Set`. Null if the value can be stored. @throws RangeError if it is too deep */
+export function faultInJson(whole: unknown, takes: Takes = 'JSON forms'): string | null {
+  const found = isPlain(whole, PLAIN_DEPTH_MAX) ? null : findChange(whole, REFUSED[takes], DEPTH_MAX);
+  if (found?.change === TOO_DEEP) throw tooDeepError();
+  return found && `${found.path.join('.') || 'a value'} is ${describeChange(found.change)}`;
+}
+
+/** True only for values in which `findChange` would find nothing. It allocates nothing. */
 function isPlain(value: unknown, depth: number): boolean {
   if (typeof value === 'number') return Number.isFinite(value);
   if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean' || value === undefined;
@@ -40,24 +48,4 @@ function isPlain(value: unknown, depth: number): boolean {
 function arePlain(values: readonly unknown[], depth: number): boolean {
   for (let at = 0; at < values.length; at += 1) if (!isPlain(values[at], depth)) return false;
   return true;
-}
-
-/** @param form  what the value's `toJSON` has returned, or else the value */
-function lostIn(value: unknown, form: unknown, dates: Dates): string | null {
-  if (ArrayBuffer.isView(value)) return "bytes: use toString('base64')";
-  if (typeof value === 'object' && kindOf(value) === 'Date') {
-    if (form === null) return 'an invalid Date';
-    if (dates === 'refused') return 'a Date, which would come back as a string: store getTime() or toISOString()';
-  }
-  if (typeof form === 'number') return Number.isFinite(form) ? null : String(form);
-  if (typeof form === 'function' || typeof form === 'symbol' || typeof form === 'bigint') return `a ${typeof form}`;
-  if (typeof form !== 'object' || form === null || Array.isArray(form)) return null;
-  if ('then' in form && typeof form.then === 'function') return 'a promise: await it';
-  const kind = kindOf(form);
-  return kind === 'Object' ? null : `${/^[AEIO]/.test(kind) ? 'an' : 'a'} ${kind}`;
-}
-
-/** The tag also recognizes objects from another realm, such as a test runner's. */
-function kindOf(value: object | null): string {
-  return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }

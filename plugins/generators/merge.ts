@@ -82,9 +82,10 @@ function retimer(topic: string, part: string, warn: (text: string) => void): (ev
   };
 }
 
-function timeIn(value: unknown): string | null {
+function timeIn(given: unknown): string | null {
   try {
-    if (value instanceof Date) return value.toISOString();
+    // A Date or a Temporal value counts as the string that a durable topic has for it.
+    const value: unknown = typeof given === 'object' ? JSON.parse(JSON.stringify(given)) : given;
     return typeof value === 'string' || typeof value === 'number'
       ? new Date(parseTime(String(value))).toISOString()
       : null;

@@ -3,7 +3,7 @@
 import { SKIPPED } from '../../core/events/entries/run-kind.ts';
 import type { TaskError } from '../../core/hooks/index.ts';
 import { DECLARED } from '../runs/attempts.ts';
-import { failureOf, USAGE_CODE } from '../runs/errors.ts';
+import { failureOf, isUsageCode } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
 import type { OutcomeInput, TaskResult } from './inputs.ts';
 import { rowOf } from './phases.ts';
@@ -192,6 +192,6 @@ function ended({ nowMs }: Turn, calls: Calls | undefined, { attempt, error }: Ou
   if (error === undefined) return done;
   const failure =
     error.code === DECLARED ? failureOf(error.cause) : { ...failureOf(error), isExhausted: true as const };
-  const isUncertain = calls?.isUncertain || error.isUncertain || error.code === USAGE_CODE;
+  const isUncertain = calls?.isUncertain || error.isUncertain || isUsageCode(error.code);
   return { ...done, status: 'failed', ...failure, ...(isUncertain && { isUncertain }) };
 }

@@ -75,7 +75,7 @@ export async function callPrepared(attempt: Attempt, { event, attempts, resumed 
     const run = () => Promise.resolve(definition.run(event, call));
     const value = await scopes.run({ warn, inside: 'the job' }, callWatched, task, run);
     if (task.watch) await foreseeHold(attempt, value);
-    return { runId, value: asTaskResult(value, 'its result') };
+    return { runId, value: asTaskResult(value) };
   } catch (error) {
     const { usesAttempt, retryAfterMs } = propertiesOf(error);
     if (usesAttempt !== false || typeof retryAfterMs !== 'number') throw failure(attempt, 'run', error, attempts);

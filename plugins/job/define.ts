@@ -2,6 +2,7 @@
 
 import type { HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { RunSetup } from '../../core/hooks/run-host.ts';
+import type { Storable } from '../../core/hooks/storable.ts';
 import { withConfigured } from '../runs/attempts.ts';
 import type { StepContext, Stored } from '../runs/context.ts';
 import {
@@ -116,7 +117,8 @@ export function defineJob<
   Data = unknown,
 >(
   definition: Omit<JobOptions<Topic, Options, Input, Result, AnnotatedEvent<Topic, Input, Data>>, 'onFailure'> &
-    Pick<RunSettings<Topic, Options, InputOf<Topic, Input, Data>>, 'onFailure'>,
+    Pick<RunSettings<Topic, Options, InputOf<Topic, Input, Data>>, 'onFailure'> &
+    NoInfer<Storable<Result>>,
 ): RunPlugin<StartData<Topic, InputOf<Topic, Input, Data>>, Stored<Result>> {
   const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
   // `run` may be left out, but `run: undefined` is a failed import.

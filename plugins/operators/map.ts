@@ -71,8 +71,9 @@ function textAt(event: CloudEvent, part: string | null, attribute: string): Read
 
 /** Keeping the old time instead would put the event into a wrong window, and nobody would notice. */
 function timeAt(event: CloudEvent, part: string): string {
-  const value = partOf(event, part);
-  if (value instanceof Date) return value.toISOString();
+  const given = partOf(event, part);
+  // A Date or a Temporal value counts as the string that a durable topic has for it.
+  const value: unknown = typeof given === 'object' ? JSON.parse(JSON.stringify(given)) : given;
   if (typeof value === 'string' || typeof value === 'number') return new Date(parseTime(String(value))).toISOString();
   throw new TypeError(`event ${event.id}: ${part} is ${JSON.stringify(value) ?? 'absent'}, not a time`);
 }

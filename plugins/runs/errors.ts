@@ -7,12 +7,29 @@ import type { ErrorRecord, StepRecord } from './run-state.ts';
 const ERROR_MAX = 500;
 const STACK_MAX = 2000;
 const CAUSES_MAX = 5;
-export const USAGE_CODE = 'invalid-use';
+const USAGE_CODE = 'invalid-use';
+/** As a task has it. */
+export const RESULT_CODE = 'invalid-result';
 export const NO_REPLY_CODE = 'no-room-for-reply';
 
 /** A workflow or a job is used wrongly, so a retry cannot help. */
 export class UsageError extends NonRetryableError {
-  readonly code = USAGE_CODE;
+  readonly code: string = USAGE_CODE;
+}
+
+/** A job or a step has done its work, but its result cannot be stored. */
+export class ResultError extends UsageError {
+  override readonly code = RESULT_CODE;
+}
+
+/** Whether the code is that of a `UsageError`. */
+export function isUsageCode(code: unknown): boolean {
+  return code === USAGE_CODE || code === RESULT_CODE;
+}
+
+/** Whether a retry would repeat work that has succeeded. A workflow has the failure of its job as the cause. */
+export function hasLostResult({ code, cause }: { readonly code?: unknown; readonly cause?: unknown }): boolean {
+  return code === RESULT_CODE || propertiesOf(cause).code === RESULT_CODE;
 }
 
 /** Whether your code has said that this error is final. */

@@ -62,9 +62,9 @@ export function isSameChild(cancel: CloudEvent, start: CloudEvent | undefined): 
 }
 
 /** @param whyHeld  undefined if the child continues */
-export function noticeTo(to: string, whyHeld: string | undefined): LaterReply {
+export function noticeTo(to: string, whyHeld: string | undefined, code?: string): LaterReply {
   const message = whyHeld ?? 'it continues';
-  const cause = errorOf({ name: whyHeld === undefined ? NOTICES.resumed : NOTICES.held, message });
+  const cause = errorOf({ name: whyHeld === undefined ? NOTICES.resumed : NOTICES.held, message, code });
   return { to, error: Object.assign(new RequestError('dead-letter', message), { cause }) };
 }
 

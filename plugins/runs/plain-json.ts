@@ -17,8 +17,9 @@ export function plainSizeOf(value: unknown, depth = 0): number {
   if (typeof value === 'string') return sizeOfString(value);
   if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return String(value).length;
   if (typeof value !== 'object' || 'toJSON' in value || depth === DEPTH_MAX) return Number.NaN;
-  if (Array.isArray(value)) return sizeOfList(value, depth + 1);
-  const isPlain = Object.getPrototypeOf(value) === Object.prototype && !(Symbol.toStringTag in value);
+  const prototype = Object.getPrototypeOf(value);
+  if (Array.isArray(value)) return prototype === Array.prototype ? sizeOfList(value, depth + 1) : Number.NaN;
+  const isPlain = prototype === Object.prototype && !(Symbol.toStringTag in value);
   return isPlain ? sizeOfFields(value, depth + 1) : Number.NaN;
 }
 

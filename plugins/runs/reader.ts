@@ -30,7 +30,7 @@ import { identityOf, type StartId, startIdOf } from './ids.ts';
 import { DROP_REASONS, findRefused, findStart, type KeyStarts, repeatsOlderStart } from './known-starts.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
 import { positionOf } from './position.ts';
-import { rowOf } from './run-row.ts';
+import { rowOf, wouldRepeatWork } from './run-row.ts';
 import { hasEnded, idOf, type RunChange, type RunPhase, type StepRecord, type WorkflowRun } from './run-state.ts';
 import {
   conditionsOf,
@@ -224,8 +224,10 @@ function selectedBy(
   }
   if (filter.phase === 'delayed' && isDelayedSince(atMs, reader, key)) return undefined;
   const conditions = conditionsOf(filter, status);
-  if (command === 'retry')
-    return reader.retriedBy(key)?.includes(id) ? undefined : Object.assign(conditions, { decision: id });
+  if (command === 'retry') {
+    const isLeftOut = reader.retriedBy(key)?.includes(id) || wouldRepeatWork(run ?? reader.current(key, events));
+    return isLeftOut ? undefined : Object.assign(conditions, { decision: id });
+  }
   // An older decision may have queued a cancel that spares this job.
   const isSpared = (): boolean =>
     events.every(({ event }) => event.type === COMMANDS.cancel) && reader.current(key, [])?.id === run?.id;

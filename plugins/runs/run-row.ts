@@ -2,6 +2,7 @@
 
 import type { RunActions, RunRow } from '../../core/events/entries/run-listing.ts';
 import type { LabelSettings } from '../../core/hooks/index.ts';
+import { hasLostResult } from './errors.ts';
 import { ERROR_CHARS_MAX } from './position.ts';
 import { isShownRefusal } from './refused-start.ts';
 import type { WorkflowRun } from './run-state.ts';
@@ -26,7 +27,14 @@ export function rowOf(key: string, run: WorkflowRun | undefined, labels: LabelSe
     ...(run === undefined || isShownRefusal(run) ? NO_ACTIONS : actions),
     hasProblem: problem != null,
     isJob,
+    ...(wouldRepeatWork(run) && { repeatsWork: true }),
   };
+}
+
+/** Whether the run has stopped because a result could not be stored. That work has run, so a retry of many leaves the run out. */
+export function wouldRepeatWork(run: WorkflowRun | undefined): boolean {
+  if (run === undefined) return false;
+  return run.steps.some((step) => (run.isJob ? step.name === 'run' : step.isHeld) && hasLostResult(step));
 }
 
 /** Whether a cancel of many runs covers it. Emptying a queue keeps its failed jobs, unless you name that status. */

@@ -268,7 +268,8 @@ export class RunsHandle<Data = unknown, Result = unknown> {
    * Continues held runs and failed jobs, as `retryRun` does. With a key, or a job's `{ phase: 'delayed' }`, it also ends the backoff
    * after a failed attempt.
    *
-   * It never ends a `delayMs`, a sleep, or a wait that uses no attempt.
+   * It never ends a `delayMs`, a sleep, or a wait that uses no attempt. A selection leaves out a run whose work has succeeded, but whose
+   * result could not be stored.
    * @returns how many
    * @throws RangeError if you name a key that has nothing to retry
    */

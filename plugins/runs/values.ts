@@ -3,7 +3,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { deserialize, serialize } from 'node:v8';
 import type { StandardSchema } from '../../core/hooks/index.ts';
-import { propertiesOf, UsageError } from './errors.ts';
+import { faultInJson } from '../../core/kit/lossless-json.ts';
+import { propertiesOf, ResultError, UsageError } from './errors.ts';
 import { noteCopy } from './large-copies.ts';
 import { plainSizeOf } from './plain-json.ts';
 
@@ -71,21 +72,13 @@ export function sizeOf(json: unknown): number {
  * @throws UsageError if it is too large, or JSON would lose a part of it
  */
 export function asStored(whole: unknown, what: string): unknown {
-  function visit(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
-    // `toJSON` has run by now, and has turned an invalid Date into null.
-    const original = this[name];
-    const isInvalidDate = value === null && original instanceof Date;
-    const lost = isInvalidDate ? 'an invalid Date' : lostIn(Buffer.isBuffer(original) ? original : value);
-    if (lost !== null) throw new TypeError(`${name === '' ? 'it' : JSON.stringify(name)} is ${lost}`);
-    return value;
-  }
   let text: string | undefined;
   try {
-    text = JSON.stringify(whole, visit);
+    const fault = faultInJson(whole);
+    if (fault !== null) throw new TypeError(fault);
+    text = JSON.stringify(whole);
   } catch (error) {
-    if (String(error).startsWith('RangeError: Maximum call stack'))
-      throw new UsageError(`${what} is nested too deeply: use at most 1000 levels`);
-    throw new UsageError(`${what} is not JSON (${propertiesOf(error).message}): use plain data`);
+    throw new UsageError(`${what} is not JSON (${propertiesOf(error).message})`);
   }
   if (text === undefined) return undefined;
   if (Buffer.byteLength(text) <= VALUE_BYTES_MAX) return JSON.parse(text);
@@ -94,23 +87,22 @@ export function asStored(whole: unknown, what: string): unknown {
   );
 }
 
-/** Like `asStored`, for what a task returns. The runtime copies that, so plain data needs no copy here. */
-export function asTaskResult(whole: unknown, what: string): unknown {
+/**
+ * Like `asStored`, for what a job or a step returns. The runtime copies that, so plain data needs no copy here.
+ * @throws ResultError
+ */
+export function asTaskResult(whole: unknown): unknown {
   try {
     if (plainSizeOf(whole) <= VALUE_BYTES_MAX) return whole;
   } catch {
     // A getter has thrown, which `asStored` reports.
   }
-  return asStored(whole, what);
-}
-
-function lostIn(value: unknown): string | null {
-  if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);
-  if (['function', 'symbol', 'bigint'].includes(typeof value)) return `a ${typeof value}`;
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return null;
-  if (ArrayBuffer.isView(value)) return "bytes, which toString('base64') can store";
-  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  return type === 'Object' ? null : `of type ${type}`;
+  try {
+    return asStored(whole, 'its result');
+  } catch (error) {
+    const advice = 'Return plain data. A retry repeats the work, so only a retry by key covers this run';
+    throw new ResultError(`its work has run, but ${propertiesOf(error).message}. ${advice}`);
+  }
 }
 
 /** Estimates the memory of a suspended run. Parsed JSON takes about three times its text, and `run` has a copy of each value. */

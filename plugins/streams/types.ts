@@ -76,8 +76,8 @@ interface Expiring extends Named {
 }
 
 export interface FromOptions<Value> {
-  /** Returns a value's time: a `Date`, a date as a string, or milliseconds since 1970. Default, and with `'event'`: the event's `time`. */
-  readonly time?: Of<Value, Date | string | number> | 'event' | undefined;
+  /** Returns a value's time: a `Date`, an `Instant`, a `ZonedDateTime`, a date as a string, or milliseconds since 1970. Default, and with `'event'`: the event's `time`. */
+  readonly time?: Of<Value, Date | { readonly epochMilliseconds: number } | string | number> | 'event' | undefined;
   /** How far a value may be behind the newest one and still be on time. Default 0. */
   readonly outOfOrderMs?: number | undefined;
   /**
@@ -90,8 +90,8 @@ export interface FromOptions<Value> {
   /**
    * How far a value may be ahead of the system clock. Default: a minute, and it then moves event time only to when it was stored.
    *
-   * A value that is further ahead is discarded. In a test topology, every value moves event time to its own time, and the first ones
-   * may have any date.
+   * A value that is further ahead is discarded. In a test topology, the default is no limit, and every value moves event time to its
+   * own time.
    */
   readonly aheadMs?: number | undefined;
   /**
@@ -173,9 +173,8 @@ type Numeric<Value> = Of<Value, number | null | undefined>;
 /**
  * One field of a window's result. A value for which `of` returns `undefined` is left out, and for numbers also `null`.
  *
- * If `where` accepts no value, a rule such as `max` or `last` gives `null`. `count` with `of` also leaves out `null`, `false`, blank
- * strings and markers such as `-` or `n/a`, but it counts `NA`, `none` and `nan`. A percentile is exact for `p` of 0 and 100, and for
- * whole numbers below 1,000.
+ * If `where` accepts no value, a rule such as `max` or `last` gives `null`. `count` with `of` also leaves out `null` and `false`.
+ * A percentile is exact for `p` of 0 and 100, and for whole numbers below 1,000.
  */
 export type AggregateRule<Value> = {
   /** The rule takes only the values that this function accepts. Default: all. */

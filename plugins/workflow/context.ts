@@ -1,6 +1,7 @@
 /** What a workflow's `run` gets: the types of its functions, and the error that a failed step throws. */
 
 import type { CloudEvent, ContextLog, EventInitOf, ReplyOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import type { Storable } from '../../core/hooks/storable.ts';
 import type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 import type { RunPlugin } from '../runs/definition.ts';
 import type { EventSchemas, ReceivedData } from '../runs/typed-events.ts';
@@ -84,13 +85,13 @@ export interface ProvidedContext<Options = undefined, Data = unknown> {
    */
   step<Result>(
     name: string,
-    action: (call: StepContext) => Result | PromiseLike<Result>,
+    action: ((call: StepContext) => Result | PromiseLike<Result>) & NoInfer<Storable<Result>>,
     options?: StepOptions<NoInfer<Result>>,
   ): Promise<Stored<Result>>;
   /** Resolves after `ms`, also across restarts. */
   sleep(name: string, ms: number): Promise<void>;
-  /** Resolves at a time: a `Date`, milliseconds since 1970, or an RFC 3339 string. */
-  sleepUntil(name: string, time: Date | number | string): Promise<void>;
+  /** Resolves at a time: a `Date`, an `Instant`, a `ZonedDateTime`, milliseconds since 1970, or an RFC 3339 string. */
+  sleepUntil(name: string, time: Date | { readonly epochMilliseconds: number } | number | string): Promise<void>;
   /**
    * Resolves with the key's next event of this type, even if that came before the call.
    *

@@ -2,6 +2,7 @@
 
 import type { HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { RunSetup } from '../../core/hooks/run-host.ts';
+import type { Storable } from '../../core/hooks/storable.ts';
 import { RUN_SCHEMA } from '../compat/runs/old-records.ts';
 import { STOPPED_LABELS } from '../compat/workflow/unversioned.ts';
 import { withConfigured } from '../runs/attempts.ts';
@@ -128,7 +129,8 @@ export function defineWorkflow<
     >,
     'onFailure'
   > &
-    Pick<RunSettings<Topic, Options, TypedInput<Topic, Input, Data, Spec>>, 'onFailure'>,
+    Pick<RunSettings<Topic, Options, TypedInput<Topic, Input, Data, Spec>>, 'onFailure'> &
+    NoInfer<Storable<Result>>,
 ): RunPlugin<StartData<Topic, TypedInput<Topic, Input, Data, Spec>>, Stored<Result>> &
   IfDeclared<Events, { readonly events: Events }, unknown> {
   const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version = 1, restart, events } = definition;

@@ -9,6 +9,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import type { Blame, DataTree, PathChange, Row } from '../../core/ensemble/index.ts';
 import { EnsembleError } from '../../core/kit/errors.ts';
+import { epochMsOf } from '../../core/kit/given-time.ts';
 import { formatZxid, toZxid, type Zxid } from '../../core/kit/zxid.ts';
 import { JSON_SHAPES } from '../app/api/requests/json-shapes.ts';
 import { checkPath } from '../client/requests/path.ts';
@@ -147,7 +148,7 @@ export class FilePast implements Past {
   }
 
   #zxid(when: When): Zxid {
-    return when instanceof Date ? this.#reader.zxidAt(when.getTime(), this.#end) : toZxid(when);
+    return typeof when === 'number' ? toZxid(when) : this.#reader.zxidAt(epochMsOf(when), this.#end);
   }
 }
 

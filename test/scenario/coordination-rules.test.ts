@@ -68,7 +68,7 @@ t('set refuses what readers could not read, and the paths of the system', async 
   const topology = await open();
   const fee = defineZnode('/fee', PAYMENT);
   await assert.rejects(topology.set(sale, { percent: 101 }), /value for znode \/flags\/sale is invalid: value.percent/);
-  await assert.rejects(topology.set(fee, { cents: 1, note: new Map() }), /value.note: JSON cannot hold this Map/);
+  await assert.rejects(topology.set(fee, { cents: 1, note: new Map() }), /value.note: JSON cannot hold a Map/);
   await assert.rejects(topology.set('/fee', JSON.parse('1')), /expected a string, found number/);
   await assert.rejects(topology.set('/threadkeeper/config', ''), /is reserved/);
   assert.equal([await topology.get(sale.path), await topology.get(fee.path)], [null, null]);

@@ -78,8 +78,8 @@ const APP_CALLS: Record<string, Call> = {
 /** All calls are made in one turn, so they find the caller in the same state. */
 async function assertCopies(role: string, caller: Caller, calls: Record<string, Call>): Promise<void> {
   const loops = Object.entries(calls).map(async ([call, make]) => {
-    // A view in this process gets the instances in a query as they are.
-    const address = call === 'peek' ? { name: '' } : new Address();
+    // A view in this process gets the instances in a query as they are, and a state takes none.
+    const address = call === 'peek' || call === 'setState' ? { name: '' } : new Address();
     const data = { to: [address] };
     const arrivals = NAMES.map((name) => {
       address.name = name;

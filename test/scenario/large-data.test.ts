@@ -181,7 +181,7 @@ t('large data is shown before its start is handled, and is recognized when the s
   await app.catchUp('save');
   assert.not.match(lines.join(), 'with other data');
   await jobs.start(pageOf(2), { key: 'k', id: 'once' });
-  await assert.rejects(jobs.start({ rows: ROWS, tags: new Set() }), /data.tags: JSON cannot hold this Set/);
+  await assert.rejects(jobs.start({ rows: ROWS, tags: new Set() }), /data.tags: JSON cannot hold a Set/);
   await app.catchUp('save');
   assert.match(lines.join(), 'with other data');
   assert.match(

@@ -323,7 +323,7 @@ t('events for a late topic are no finding, but those for a discarded topic are',
   const windowWith = (name: string, topics: object) => ({
     ...WINDOW,
     name,
-    operators: [{ use: 'window', options: { tumbling: { sizeMs: 10_000 }, ...topics } }],
+    operators: [{ use: 'window', options: { tumbling: { sizeMs: 10_000 }, aheadMs: 3_600_000, ...topics } }],
   });
   const topology = await open([windowWith('late', { late: 'b' }), windowWith('discarded', { discarded: 'b' })]);
   await topology.publish('a', [at(100), ...times(10, at(1))]);

@@ -290,15 +290,13 @@ t(
   },
 );
 
-t('a table with an instance of a class stays in memory', async () => {
-  class Ids {
-    readonly all: string[] = [];
-  }
+t('a table with an object that has no prototype stays in memory', async () => {
+  const noIds = () => Object.assign(Object.create(null), { all: [] });
   const lists = defineOperator({
     name: 'lists',
     create: () => ({
       apply({ id, partitionkey = '' }, { state }) {
-        const ids = unchecked<Ids>(state.get(partitionkey) ?? new Ids());
+        const ids = unchecked<{ all: string[] }>(state.get(partitionkey) ?? noIds());
         ids.all.push(id);
         state.put(partitionkey, ids);
         return [{ event: { type: 'count', partitionkey, data: { count: ids.all.length } }, topic: null }];

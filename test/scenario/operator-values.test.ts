@@ -111,7 +111,7 @@ for (const [kind, part] of Object.entries({ Set: new Set([1]), Map: new Map(), D
       });
       await expectData([count], [{}, { partitionkey: 'bad' }, {}], [1, 2]);
       const [letter, ...others] = await runtime.deadLetters('p');
-      assert.match(letter?.cause.message ?? '', new RegExp(`entry "k" of operator own.part: .*${kind}.* plain JSON`));
+      assert.match(letter?.cause.message ?? '', new RegExp(`entry "k" of operator own.part is a ${kind}.* plain JSON`));
       assert.equal(others, []);
     },
   );
@@ -130,7 +130,7 @@ t('an event that stores an instance with a getter fails alone, because a restart
   });
   await expectData([store], [{ partitionkey: 'bad' }, {}], ['k']);
   const [letter] = await runtime.deadLetters('p');
-  assert.match(letter?.cause.message ?? '', /entry "bad" of operator own has an instance of Cart.* plain JSON/);
+  assert.match(letter?.cause.message ?? '', /entry "bad" of operator own.carts.0 is an instance of Cart.* plain JSON/);
 });
 
 t('an output keeps its value if the operator has stored the data of its event, and changes that later', async () => {

@@ -87,7 +87,7 @@ typed('a durable topic without a definition refuses such a value, and one in mem
     { name: 'fleeting', topic: 'fleeting', propagator: 'memory' },
   ]);
   const cart = { type: 'cart', data: { items: new Map() } };
-  await assert.rejects(runtime.publish('kept', cart), /data.items: JSON cannot hold this Map/);
+  await assert.rejects(runtime.publish('kept', cart), /data.items: JSON cannot hold a Map/);
   await runtime.publish('fleeting', cart);
 });
 

@@ -1,6 +1,6 @@
 /** A key's entries, its own ordered map of JSON values: their types, their limits, and the check of what a result changes. */
 
-import { type Dates, losslessJson } from '../../kit/lossless-json.ts';
+import { losslessJson, type Takes } from '../../kit/lossless-json.ts';
 import { hasFields } from '../envelope/envelope.ts';
 import { entryTextOf } from '../envelope/text-data.ts';
 
@@ -43,7 +43,7 @@ export interface EntryChanges {
 /** @returns undefined if nothing changes @throws TypeError or RangeError that names the entry */
 export function parseEntryChanges(
   settings: unknown,
-  dates: Dates,
+  takes: Takes,
   bytesMax = RESULT_BYTES_MAX,
 ): EntryChanges | undefined {
   if (settings === undefined) return undefined;
@@ -56,7 +56,7 @@ export function parseEntryChanges(
   const texts = new Map<string, string | null>();
   let bytes = 0;
   for (const [name, value] of given) {
-    const text = textOf(name, value, dates);
+    const text = textOf(name, value, takes);
     texts.set(name, text);
     if (text === null) continue;
     const size = Buffer.byteLength(text);
@@ -68,13 +68,13 @@ export function parseEntryChanges(
   return texts.size === 0 ? undefined : { texts, bytes };
 }
 
-function textOf(name: string, value: unknown, dates: Dates): string | null {
+function textOf(name: string, value: unknown, takes: Takes): string | null {
   if (name === '' || name.length > NAME_CHARS_MAX)
     throw new RangeError(`entries: a name has 1 to ${NAME_CHARS_MAX} characters, found ${name.length}`);
   // A name is part of a record's key, which is UTF-8.
   if (!name.isWellFormed())
     throw new TypeError(`entries: the name ${JSON.stringify(name)} has half of a surrogate pair`);
-  const text: string | undefined = entryTextOf(value) ?? losslessJson(value, 'entries', dates);
+  const text: string | undefined = entryTextOf(value) ?? losslessJson(value, 'entries', takes);
   if (text === undefined) throw new TypeError(`entries hold JSON, and ${JSON.stringify(name)} is a ${typeof value}`);
   return text === 'null' ? null : text;
 }

@@ -60,6 +60,8 @@ export interface RunRow extends RunActions {
   readonly stack: string | null;
   /** Whether somebody should look at the run. False if `run` itself has thrown a NonRetryableError, because it then failed on purpose. */
   readonly hasProblem: boolean;
+  /** Its work has run, but the result could not be stored. Only a retry by key covers it. */
+  readonly repeatsWork?: true | undefined;
   readonly isJob?: true | undefined;
 }
 

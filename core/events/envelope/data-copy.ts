@@ -7,6 +7,8 @@
  * Unlike structured clone or JSON, it refuses and loses nothing. So later checks still find what JSON cannot hold, and name it.
  */
 
+import { faultInJson } from '../../kit/lossless-json.ts';
+import { changeOf, hasJsonForm } from '../../kit/plain-data.ts';
 import { type CloudEvent, isRecord } from './envelope.ts';
 import { dataTextOf, keepingText } from './text-data.ts';
 
@@ -64,7 +66,8 @@ function copyOf(value: unknown, depth: number, seen: Seen, instances: Instances)
 function copyOfList(value: unknown[], depth: number, seen: Seen, instances: Instances): unknown {
   // In every realm, `Array.prototype` is an array itself, and the prototype of a subclass is not.
   const isPlain = Array.isArray(Object.getPrototypeOf(value));
-  if (!isPlain && instances === 'as JSON' && 'toJSON' in value) return copyAsJson(value, depth, seen);
+  if (!isPlain && instances === 'as JSON' && (hasJsonForm(value) || changeOf(value)?.isLoss))
+    return copyAsJson(value, depth, seen);
   const list = isPlain ? value.slice() : sliceOfSubclass(value, instances);
   seen?.set(value, list);
   for (let at = 0; at < list.length; at += 1) {
@@ -101,9 +104,9 @@ function copyOfBuiltIn(value: object, depth: number, seen: Seen, instances: Inst
   return map;
 }
 
+/** What JSON would lose stays in the copy, so that a later check names it. */
 function copyAsJson(instance: object, depth: number, seen: Seen): unknown {
-  if ('toJSON' in instance && typeof instance.toJSON === 'function')
-    return JSON.parse(JSON.stringify({ instance })).instance;
-  const hasOnlyFields = Object.prototype.toString.call(instance) === '[object Object]';
-  return hasOnlyFields ? copyOfFields(instance, depth, seen, 'as JSON') : instance;
+  if (!hasJsonForm(instance))
+    return changeOf(instance)?.isLoss ? instance : copyOfFields(instance, depth, seen, 'as JSON');
+  return faultInJson(instance) === null ? JSON.parse(JSON.stringify({ instance })).instance : instance.toJSON('');
 }

@@ -1,5 +1,6 @@
-/** Finds the values that do not survive JSON, which is how durable topics store `data`: a Map, for instance, becomes `{}`. */
+/** Checks an event's `data`, which durable topics store as JSON. kit/plain-data.ts has the rule. */
 
+import { type Change, describeChange, type FoundChange, findChange, TOO_DEEP } from '../../kit/plain-data.ts';
 import { RECORD } from './carried-record.ts';
 import { EventFormatError } from './envelope.ts';
 import { dataTextOf } from './text-data.ts';
@@ -7,35 +8,50 @@ import { dataTextOf } from './text-data.ts';
 export interface JsonChange {
   /** Names the location and the value. */
   readonly text: string;
-  /** False: the value has its own JSON form, as a Date has. */
+  /** False: the value has a JSON form, as a Date has. */
   readonly isLoss: boolean;
-  /** For a loss: what JSON cannot hold. */
-  readonly kind?: string;
 }
 
 const DEPTH_MAX = 200;
-const CYCLE = 'a cycle';
-const TOO_DEEP = { text: `: it is nested too deeply, with more than ${DEPTH_MAX} levels`, isLoss: true, kind: 'depth' };
+const SHOWN_NAMES_MAX = 9;
+
+const isLoss = (change: Change): boolean => change.isLoss;
+const isOpaque = (change: Change): boolean => change.isOpaque === true;
+const isChange = (): boolean => true;
 
 /**
  * Returns the first loss, or else the first change, or null if readers get an equal value.
  * @param root  the value's name in the message
  */
 export function jsonChangeIn(value: unknown, root: string): JsonChange | null {
-  const change = value === undefined || isSimple(value, 0) ? null : firstChangeIn(value);
-  return change === null ? null : { ...change, text: root + change.text };
+  if (value === undefined || isSimple(value, 0)) return null;
+  const found = findChange(value, isLoss, DEPTH_MAX) ?? findChange(value, isChange, DEPTH_MAX);
+  return found && { text: textOf(found, root), isLoss: found.change.isLoss };
 }
 
 /** Names the first value that JSON would lose, or returns null. JSON keeps deep data: a topic that does not take it refuses the event. */
 export function jsonLossIn(value: unknown, root: string): string | null {
-  const change = jsonChangeIn(value, root);
-  return change?.isLoss === true && change.kind !== TOO_DEEP.kind ? change.text : null;
+  const found = isSimple(value, 0) ? null : findChange(value, isLoss, DEPTH_MAX);
+  return found === null || found.change === TOO_DEEP ? null : textOf(found, root);
+}
+
+/** Like `jsonLossIn`, but only for a value that structured clone would lose too. */
+export function cloneLossIn(value: unknown, root: string): string | null {
+  const found = findChange(value, isOpaque, DEPTH_MAX);
+  return found && textOf(found, root);
+}
+
+function textOf({ change, path }: FoundChange, root: string): string {
+  const place = [root, ...path.slice(0, SHOWN_NAMES_MAX)].join('.');
+  if (change === TOO_DEEP) return `${place}: it is nested too deeply, with more than ${DEPTH_MAX} levels`;
+  if (change.isLoss) return `${place}: JSON cannot hold ${describeChange(change)}`;
+  return `${place}: ${change.what} is stored in its JSON form, and the schema gets that`;
 }
 
 /** Like `jsonLossIn`, for an event's data. It takes an invalid event too. */
 export function lossInEvent(event: { readonly data?: unknown } | null | undefined): string | null {
   // Data becomes text only if it loses nothing.
-  if (event == null || dataTextOf(event) !== undefined || isSimple(event.data, 0)) return null;
+  if (event == null || dataTextOf(event) !== undefined) return null;
   const loss = jsonLossIn(event.data, 'data');
   // Another program's record may have a number such as 1e999. It is passed on with its own bytes.
   return loss?.endsWith('Infinity') && RECORD in event ? null : loss;
@@ -53,67 +69,17 @@ export function refuseLosses(events: readonly { readonly data?: unknown }[]): vo
 function isSimple(value: unknown, depth: number): boolean {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value)) return true;
   if (typeof value !== 'object' || depth === DEPTH_MAX) return false;
-  if (Array.isArray(value)) return areSimple(value, depth + 1);
-  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
-  for (const name in value) if (!isSimple(value[name as keyof object], depth + 1)) return false;
+  const prototype = Object.getPrototypeOf(value);
+  if (Array.isArray(value)) return prototype === Array.prototype && areSimple(value, depth + 1);
+  if (prototype !== Object.prototype) return false;
+  for (const name in value) {
+    const field: unknown = value[name as keyof object];
+    if (field !== undefined && !isSimple(field, depth + 1)) return false;
+  }
   return true;
 }
 
 function areSimple(list: readonly unknown[], depth: number): boolean {
   for (let at = 0; at < list.length; at += 1) if (!isSimple(list[at], depth)) return false;
   return true;
-}
-
-function changeIn(value: unknown, depth: number): JsonChange | null {
-  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return null;
-  if (typeof value === 'number') return Number.isFinite(value) ? null : loss(String(value));
-  if (typeof value !== 'object') return loss(value === undefined ? 'undefined' : `a ${typeof value}`);
-  if (depth === DEPTH_MAX) return TOO_DEEP;
-  const isList = Array.isArray(value);
-  const own = isList ? null : changeOfObject(value);
-  if (own !== null) return own;
-  let first: JsonChange | null = null;
-  for (const key of isList ? value.keys() : Object.keys(value)) {
-    const inner: unknown = Reflect.get(value, key);
-    const change = inner === undefined && !isList ? null : changeIn(inner, depth + 1);
-    if (change === null) continue;
-    const placed = depth > 8 ? change : { ...change, text: `.${key}${change.text}` };
-    if (change.isLoss) return placed;
-    first ??= placed;
-  }
-  return first;
-}
-
-/** A cycle has no end, so it reaches the limit too. Only then do we ask which of the two it is. */
-function firstChangeIn(whole: unknown): JsonChange | null {
-  const change = changeIn(whole, 0);
-  if (change?.kind !== TOO_DEEP.kind || !hasCycle(whole)) return change;
-  const cycle = loss(CYCLE);
-  return { ...cycle, text: change.text.replace(TOO_DEEP.text, cycle.text) };
-}
-
-function hasCycle(value: unknown): boolean {
-  try {
-    JSON.stringify(value);
-    return false;
-  } catch (error) {
-    return /circular|cyclic/.test(String(error));
-  }
-}
-
-function changeOfObject(value: object): JsonChange | null {
-  const hasJson = 'toJSON' in value && typeof value.toJSON === 'function';
-  if (!hasJson && Object.getPrototypeOf(value) === Object.prototype) return null;
-  // The tag also recognizes objects from another realm, such as a test runner's.
-  const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  if (kind === 'Date' && Number.isNaN(Number(value))) return loss('an invalid Date');
-  if (hasJson && !ArrayBuffer.isView(value))
-    return { text: `: this ${kind} is stored in its JSON form, and the schema gets that`, isLoss: false };
-  if (kind !== 'Object') return loss(`this ${kind}`);
-  // A database's query often is a promise only by its `then`.
-  return 'then' in value && typeof value.then === 'function' ? loss('a promise') : null;
-}
-
-function loss(what: string): JsonChange {
-  return { text: `: JSON cannot hold ${what}`, isLoss: true, kind: what };
 }

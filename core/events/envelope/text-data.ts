@@ -6,6 +6,8 @@
  * reads the data too. So on the path of a job, use `keepingText` to copy an event, and `withoutText` to look at its attributes.
  */
 
+import { changeOf, hasJsonForm } from '../../kit/plain-data.ts';
+
 /** Smaller data is cheap to copy, and a job keeps it in its record. */
 export const TEXT_CHARS_MIN = 8192;
 /** Well below what any topic takes. It also ends the walk through a cycle. */
@@ -114,15 +116,14 @@ export function jsonCharsOf(value: unknown, depth = 0): number {
   if (typeof value === 'boolean' || value === null || Number.isFinite(value)) return SCALAR_CHARS;
   if (typeof value !== 'object' || depth === DEPTH_MAX) return Number.NaN;
   // A `toJSON` or a `then` of a plain object is one of its fields, so the walk finds it.
-  if (Object.getPrototypeOf(value) === Object.prototype) return charsOfFields(value, depth + 1);
-  const { toJSON, then } = value as { toJSON?: unknown; then?: unknown };
-  if (typeof toJSON === 'function') {
-    const form: unknown = toJSON.call(value, '');
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype) return charsOfFields(value, depth + 1);
+  if (hasJsonForm(value)) {
+    const form = value.toJSON('');
     return typeof form === 'string' ? jsonCharsOf(form) : Number.NaN;
   }
-  if (Array.isArray(value)) return charsOfList(value, depth + 1);
-  const hasOnlyFields = Object.prototype.toString.call(value) === '[object Object]' && typeof then !== 'function';
-  return hasOnlyFields ? charsOfFields(value, depth + 1) : Number.NaN;
+  if (prototype !== Array.prototype && changeOf(value)?.isLoss) return Number.NaN;
+  return Array.isArray(value) ? charsOfList(value, depth + 1) : charsOfFields(value, depth + 1);
 }
 
 function charsOfList(list: readonly unknown[], depth: number): number {

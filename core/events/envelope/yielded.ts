@@ -5,6 +5,8 @@
  * attribute named `checkpoint`.
  */
 
+import { losslessJson } from '../../kit/lossless-json.ts';
+
 export interface Yielded {
   readonly values: readonly unknown[];
   /** Undefined: the generator gives none. */
@@ -26,7 +28,10 @@ export function readYielded(yielded: unknown): Yielded {
   return { values: [yielded], checkpoint: undefined, refused: null };
 }
 
-/** A generator may keep changing the object that it yielded, and a checkpoint ahead of its events would skip some after a crash. */
+/**
+ * A generator may keep changing the object that it yielded, and a checkpoint ahead of its events would skip some after a crash.
+ * @throws TypeError if JSON would lose a part of it
+ */
 export function copyOfCheckpoint(checkpoint: unknown): unknown {
-  return typeof checkpoint === 'object' && checkpoint !== null ? JSON.parse(JSON.stringify(checkpoint)) : checkpoint;
+  return checkpoint === undefined ? undefined : JSON.parse(losslessJson(checkpoint, 'checkpoints'));
 }

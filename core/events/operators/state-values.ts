@@ -1,9 +1,10 @@
 /** What a table needs to know of the values that operators store: their size, whether JSON keeps them, and how to copy them. */
 
-import { jsonChangeIn } from '../envelope/json-change.ts';
+import { describeChange, findChange } from '../../kit/plain-data.ts';
 
 /** Deeper values are cycles, or too deep for a topic. */
 const DEPTH_MAX = 200;
+const SHOWN_NAMES_MAX = 9;
 /** Estimates for V8. A character counts as one byte, so text outside Latin-1 takes up to twice its share. */
 const BYTES = { header: 24, slot: 8, boxed: 16, collectionEntry: 40 };
 
@@ -51,6 +52,7 @@ export function survivesJson(value: unknown, depth = 0): boolean {
   if (typeof value !== 'object') return Number.isFinite(value);
   if (depth === DEPTH_MAX) return false;
   if (Array.isArray(value)) {
+    if (Object.getPrototypeOf(value) !== Array.prototype) return false;
     for (let at = 0; at < value.length; at += 1) if (!survivesJson(value[at], depth + 1)) return false;
     return true;
   }
@@ -59,23 +61,10 @@ export function survivesJson(value: unknown, depth = 0): boolean {
   return true;
 }
 
-/** Names the first part of a value that would be lost or changed after a restart. Null if JSON keeps all of it. @param what  the value's name */
+/** Names the first part of a value that is not plain data, and so would be another after a restart. @param what  the value's name */
 export function unstorableIn(value: unknown, what: string): string | null {
-  const change = survivesJson(value) ? null : jsonChangeIn(value, what);
-  return change?.text.replace(/ is stored in its JSON form.*/, ' would not come back from JSON') ?? null;
-}
-
-/** The name of the first class in a value that has methods or getters. JSON gives back a plain object, which lacks them. */
-export function classIn(value: unknown, depth = 0): string | null {
-  if (typeof value !== 'object' || value === null || depth === DEPTH_MAX) return null;
-  let type = Object.getPrototypeOf(value);
-  for (; type !== null && !['Object', 'Array'].includes(type.constructor?.name); type = Object.getPrototypeOf(type))
-    if (Reflect.ownKeys(type).some((name) => name !== 'constructor')) return value.constructor?.name || 'a class';
-  for (const inner of Object.values(value)) {
-    const found = classIn(inner, depth + 1);
-    if (found !== null) return found;
-  }
-  return null;
+  const found = survivesJson(value) ? null : findChange(value, () => true, DEPTH_MAX);
+  return found && `${[what, ...found.path.slice(0, SHOWN_NAMES_MAX)].join('.')} is ${describeChange(found.change)}`;
 }
 
 /**

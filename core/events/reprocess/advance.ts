@@ -1,6 +1,6 @@
 /** What a caller gives to `advanceTime`, and what the command shows before it asks. */
 
-import { propertiesOf } from '../../kit/properties.ts';
+import { epochMsOf, TIME_CLASSES } from '../../kit/given-time.ts';
 import { parseTime } from '../../kit/written-time.ts';
 
 /** The end of the year 9999. Operators cannot sort later times. */
@@ -25,15 +25,12 @@ export interface AdvanceReport {
 
 /** @throws TypeError */
 export function advanceMsOf(time: unknown, name = 'time'): number {
-  const ms = typeof time === 'string' ? parsed(time) : isDate(time) ? time.getTime() : time;
-  if (typeof ms === 'number' && Math.abs(ms) <= ADVANCE_MS_MAX) return Math.floor(ms);
+  const ms = typeof time === 'string' ? parsed(time) : typeof time === 'number' ? time : epochMsOf(time);
+  if (Math.abs(ms) <= ADVANCE_MS_MAX) return Math.floor(ms);
+  const objects = typeof time === 'object' ? TIME_CLASSES : 'a date';
   throw new TypeError(
-    `${name}: expected a date, a time such as 2024-05-01T10:00:00Z or milliseconds since 1970, up to the year 9999, found ${String(time)}`,
+    `${name}: expected ${objects}, a time such as 2024-05-01T10:00:00Z or milliseconds since 1970, up to the year 9999, found ${String(time)}`,
   );
-}
-
-function isDate(value: unknown): value is { getTime(): number } {
-  return typeof propertiesOf(value).getTime === 'function';
 }
 
 function parsed(text: string): number {

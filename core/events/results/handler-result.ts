@@ -6,7 +6,7 @@
  */
 
 import { clone } from '../../kit/clone.ts';
-import type { Dates } from '../../kit/lossless-json.ts';
+import type { Takes } from '../../kit/lossless-json.ts';
 import { checkOptionNames } from '../../kit/option-names.ts';
 import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
@@ -14,7 +14,7 @@ import { parseEntryChanges } from '../entries/entries.ts';
 import { packRecords, unpackRecords } from '../envelope/carried-record.ts';
 import { copyGiven } from '../envelope/data-copy.ts';
 import { type CloudEvent, EventFormatError, hasFields, isRecord } from '../envelope/envelope.ts';
-import { jsonChangeIn } from '../envelope/json-change.ts';
+import { cloneLossIn, jsonChangeIn } from '../envelope/json-change.ts';
 import { withTraceOf } from '../envelope/trace-context.ts';
 import { parseLabels } from '../labels/labels.ts';
 import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
@@ -49,8 +49,8 @@ export interface CalledKey {
   readonly hasOnTimer: boolean;
   /** Which of these fields of a result count. */
   readonly declares?: { readonly [Name in 'entries' | 'labels' | 'tasks']?: boolean | undefined } | undefined;
-  /** What becomes of a Date in the state, and in an entry. Default: a string. */
-  readonly dates?: { readonly state: Dates; readonly entries: Dates } | undefined;
+  /** What the state and an entry take. Default: JSON forms. */
+  readonly takes?: { readonly state: Takes; readonly entries: Takes } | undefined;
   readonly nowMs: number;
   /** Identifies the call. */
   readonly cause?: () => string;
@@ -68,7 +68,7 @@ export function checkResult(
   const given = fieldsOf(returned, key !== null, warn);
   const effects = withReplies(effectsIn(given, delivery.event), delivery, given);
   if (key === null) return { result: effects };
-  const entries = parseEntryChanges(declaredIn(given, 'entries', key), key.dates?.entries ?? 'as strings');
+  const entries = parseEntryChanges(declaredIn(given, 'entries', key), key.takes?.entries ?? 'JSON forms');
   if (entries?.bytes) checkKeyLength(delivery.key ?? '');
   declaredIn(given, 'tasks', key);
   const result = entries === undefined ? effects : { entries, ...effects };
@@ -77,7 +77,7 @@ export function checkResult(
   const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage, key.by);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new RefusedError('the handler sets a timer, but has no onTimer');
-  const record = keyRecordText(after, key.dates?.state);
+  const record = keyRecordText(after, key.takes?.state);
   if (key.text === null && record !== null) checkKeyLength(delivery.key ?? '');
   return record === key.text ? { result } : { result, record };
 }
@@ -127,10 +127,16 @@ function isEmitted(value: unknown): boolean {
   return isRecord(value) && value.topic !== undefined && isRecord(value.event) && typeof value.event.type === 'string';
 }
 
-/** A clone would have the fields of an instance, such as a decimal number, and not what its `toJSON` returns. */
-function withJsonForms(emitted: EmittedEvent): EmittedEvent {
-  const hasForms = jsonChangeIn(emitted.event.data, '')?.isLoss === false;
-  return hasForms ? { ...emitted, event: copyGiven(emitted.event) } : emitted;
+/**
+ * A clone would have the public fields of an instance, such as a decimal number, and not what its `toJSON` returns. A loss that a
+ * clone keeps, such as a Map, is left to the commit, because a topic in memory takes it.
+ */
+function withJsonForms(emitted: EmittedEvent, at: string): EmittedEvent {
+  const change = jsonChangeIn(emitted.event.data, '');
+  if (change === null) return emitted;
+  const loss = change.isLoss ? cloneLossIn(emitted.event.data, `${at}.event.data`) : null;
+  if (loss !== null) throw new RefusedError(loss);
+  return { ...emitted, event: copyGiven(emitted.event) };
 }
 
 /** Clones the events, because their `data` must be able to cross threads. They join the trace of their origin. */
@@ -154,7 +160,7 @@ function parseOwnEvent(value: unknown, index: number): EmittedEvent {
   const at = `events[${index}]`;
   const emitted = parseEmitted(value, at);
   checkOptionNames(at, value, EMITTED_PARTS, () => 'Attributes, such as partitionkey, belong into event');
-  return withJsonForms(emitted);
+  return withJsonForms(emitted, at);
 }
 
 function parseOwnEffect(value: unknown, index: number): ZnodeEffect {

@@ -25,11 +25,11 @@ export function stateChangeOf(key: string, change: KeyChange, { ifState, raw }: 
     (value) => value === null || value === undefined,
   );
   if (!onlyDeletes) checkKeyLength(key);
-  losslessJson({ state }, 'state and timers', 'refused');
+  losslessJson({ state }, 'state and timers', 'plain data');
   const text = losslessJson({ state, timers, ifState }, 'state and timers');
   if (text.length > 2 * KEY_RECORD_MAX + 100)
     throw new RangeError(`the state and timers of one key may take ${KEY_RECORD_MAX} characters`);
-  parseEntryChanges(entries, 'refused', ENTRIES_BYTES_MAX);
+  parseEntryChanges(entries, 'plain data', ENTRIES_BYTES_MAX);
   parseLabels(labels ?? null);
   taskValueText(tasks, 'tasks', ENTRIES_BYTES_MAX);
   return { ...JSON.parse(text), ...JSON.parse(stringifyData({ entries, labels, tasks, raw })) };

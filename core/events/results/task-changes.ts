@@ -14,7 +14,7 @@ import {
   unknownKey,
   written,
 } from '../../kit/fields.ts';
-import { losslessJson } from '../../kit/lossless-json.ts';
+import { faultInJson } from '../../kit/lossless-json.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { StandardIssue } from '../../kit/standard-schema.ts';
 import type { RunTaskSetting } from '../entries/run-kind.ts';
@@ -179,9 +179,11 @@ function read<Value>(field: Field<Value>, given: unknown, at: string): Value {
 export function taskValueText(value: unknown, what: string, max = TASK_VALUE_MAX): string {
   let text: string | undefined;
   try {
-    text = losslessJson(value, 'tasks');
+    const fault = faultInJson(value);
+    if (fault !== null) throw new TypeError(fault);
+    text = JSON.stringify(value);
   } catch (error) {
-    throw new RefusedError(`${what}: ${plainErrorOf(error).message}`);
+    throw new RefusedError(`${what} is not JSON (${plainErrorOf(error).message})`);
   }
   if ((text?.length ?? 0) <= max) return text ?? '';
   throw new RefusedError(`${what} takes ${text.length} characters as JSON, more than ${max}`);

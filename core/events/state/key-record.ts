@@ -9,8 +9,9 @@
  * `state` in place changes nothing. Null means a key without state and timers.
  */
 
+import { epochMsOf } from '../../kit/given-time.ts';
 import { isoTime } from '../../kit/iso-time.ts';
-import { type Dates, losslessJson } from '../../kit/lossless-json.ts';
+import { faultInJson, losslessJson, type Takes } from '../../kit/lossless-json.ts';
 import { checkOptionNames } from '../../kit/option-names.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
@@ -83,10 +84,10 @@ export function parseState(text: string | null): unknown {
 }
 
 /** @throws RangeError if it is too large; TypeError for a value that JSON cannot express */
-export function keyRecordText(record: KeyRecord, dates?: Dates, max = KEY_RECORD_MAX): string | null {
+export function keyRecordText(record: KeyRecord, takes?: Takes, max = KEY_RECORD_MAX): string | null {
   const { state, timers, dead, setBy, labels } = record;
   if (state === undefined && timers.length + dead.length === 0 && labels === undefined) return null;
-  let text = `[${timers[0]?.atMs ?? null},${jsonOf(state, dates)}`;
+  let text = `[${timers[0]?.atMs ?? null},${losslessJson(state, 'state and timers', takes) ?? 'null'}`;
   const hasDeadPart = dead.length > 0 || labels !== undefined;
   if (hasDeadPart || timers.length > 0) text += `,${timersText(timers, setBy)}`;
   if (hasDeadPart) text += `,${timersText(dead, undefined)}`;
@@ -97,18 +98,17 @@ export function keyRecordText(record: KeyRecord, dates?: Dates, max = KEY_RECORD
   text += ']';
   if (text.length <= max) return text;
   // The limit is all the handler's. Its timers are then identified by their times.
-  if (setBy !== undefined) return keyRecordText({ ...record, setBy: undefined }, dates, max);
+  if (setBy !== undefined) return keyRecordText({ ...record, setBy: undefined }, takes, max);
   throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
 }
 
 function timersText(timers: readonly KeyTimer[], setBy: KeyRecord['setBy']): string {
   if (timers.length === 0) return '[]';
-  const rows = timers.map((timer) => rowOf(timer, setBy?.get(timer.name)));
-  return jsonOf(rows);
-}
-
-function jsonOf(part: unknown, dates?: Dates): string {
-  return losslessJson(part, 'state and timers', dates) ?? 'null';
+  for (const { name, data } of timers) {
+    const fault = data === undefined ? null : faultInJson({ data });
+    if (fault !== null) throw new TypeError(`state and timers hold JSON, and timers.${name}.${fault}`);
+  }
+  return JSON.stringify(timers.map((timer) => rowOf(timer, setBy?.get(timer.name))));
 }
 
 /** When the record's earliest timer is due; null if it has none. */
@@ -257,9 +257,9 @@ function parseTimer(name: string, setting: unknown, nowMs: number): KeyTimer {
   throw new TypeError(`timers.${name}: expected { afterMs: a number }, { at: a time } or null`);
 }
 
-/** A `Date` is its number too. */
 function millisecondsOf(at: unknown): number {
   try {
+    if (typeof at === 'object') return epochMsOf(at);
     return typeof at === 'string' ? parseTime(at) : Number(at);
   } catch {
     return Number.NaN;

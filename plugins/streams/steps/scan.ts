@@ -10,6 +10,7 @@ import { fields, partitionCheck } from 'threadkeeper/plugin';
 import { asOf, contextOf, withValue } from '../item.ts';
 import { Seed } from '../seed.ts';
 import { NAME_OPTION, passed, type StepKind, userFunction, validated } from '../step.ts';
+import { storable } from '../stored.ts';
 import { type Add, addToDraft } from './drafts.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
 import { MixedOrder } from './mixed-order.ts';
@@ -38,7 +39,7 @@ export const scan = {
             // Null unless the total is a draft. Without a key it never is: `keep` would discard it, and a discard needs its own copy.
             const drafted = isOnlyKept && key !== '' ? addToDraft(add, seed.orStored(before), item, state) : null;
             const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
-            const newestMs = totals.put(state, key, drafted === null ? seed.storable(total) : total, timeMs);
+            const newestMs = totals.put(state, key, drafted === null ? storable(total, 'the total') : total, timeMs);
             if (newestMs > timeMs) order.onOlderValue();
             const next = asOf(withValue(item, total), newestMs);
             return passed(drafted?.lent ? { ...next, lent: drafted.lent } : next);

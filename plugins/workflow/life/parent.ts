@@ -2,6 +2,7 @@
 
 import type { CloudEvent, TaskPause } from '../../../core/hooks/index.ts';
 import type { Command } from '../../runs/commands.ts';
+import { hasLostResult, RESULT_CODE } from '../../runs/errors.ts';
 import { isSameChild, noChild, noticeTo, PAUSED } from '../../runs/owner.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import type { RunHead } from '../stored/head.ts';
@@ -34,7 +35,9 @@ export async function tellParent(turn: Turn, before: Told, call: Partial<TaskPau
   if (owner === undefined || hasEnded(head)) return;
   setPaused(head, await lookForPause(turn, call));
   const notice = noticeOf({ held: run.whyHeld, isPaused: head.isPaused });
-  if (isNews(run, notice, before)) replies.push(noticeTo(owner, notice));
+  if (!isNews(run, notice, before)) return;
+  // The parent's retry is the child's too.
+  replies.push(noticeTo(owner, notice, run.held.values().some(hasLostResult) ? RESULT_CODE : undefined));
 }
 
 /** @returns whether a pause keeps the run from ending. If one still may, the run wakes to look again */

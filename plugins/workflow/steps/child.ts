@@ -16,7 +16,16 @@ import {
 } from '../../../core/hooks/index.ts';
 import { COMMANDS } from '../../runs/commands.ts';
 import type { RunPlugin } from '../../runs/definition.ts';
-import { failureOf, messageOf, NO_REPLY_CODE, propertiesOf, stackOf, UsageError } from '../../runs/errors.ts';
+import {
+  failureOf,
+  hasLostResult,
+  messageOf,
+  NO_REPLY_CODE,
+  propertiesOf,
+  RESULT_CODE,
+  stackOf,
+  UsageError,
+} from '../../runs/errors.ts';
 import { digestOf } from '../../runs/ids.ts';
 import { faultInOptions } from '../../runs/options.ts';
 import { CHOSEN_KEY, FORGOTTEN_CHILD, INTERRUPTED_JOB, NOTICES, TAKEN, UNKNOWN_CHILD } from '../../runs/owner.ts';
@@ -177,12 +186,14 @@ function onNotice(run: Run, record: StoredStep, error: { readonly cause?: unknow
   const { name, message } = propertiesOf(error.cause);
   if (name === NOTICES.resumed) return run.release(record);
   const isLetter = name !== NOTICES.held && name !== NOTICES.failedJob;
+  const isLost = hasLostResult(error);
   run.hold(record, {
     error: messageOf(isLetter ? error : message),
+    code: isLost ? RESULT_CODE : undefined,
     stack: stackOf(error.cause),
     hasLetter: isLetter || undefined,
     // A child workflow has an interval of its own.
-    thenEveryMs: name === NOTICES.failedJob && record.stop === undefined ? thenEveryMs : undefined,
+    thenEveryMs: name === NOTICES.failedJob && record.stop === undefined && !isLost ? thenEveryMs : undefined,
   });
 }
 

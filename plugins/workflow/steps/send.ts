@@ -9,11 +9,12 @@ import {
 } from '../../../core/hooks/index.ts';
 import {
   failureOf,
+  hasLostResult,
+  isUsageCode,
   messageOf,
   NO_REPLY_CODE,
   propertiesOf,
   stackOf,
-  USAGE_CODE,
   UsageError,
 } from '../../runs/errors.ts';
 import { digestOf } from '../../runs/ids.ts';
@@ -34,7 +35,7 @@ const CALL_OPTIONS = ['cancelWith', 'timeoutMs', 'pipeline', 'undo', 'onExhauste
 /** With these reasons a call has failed for good. With the others, its handler has not dealt with it. */
 const FINAL: readonly unknown[] = ['failed', 'cancelled', 'timeout', 'expired'];
 /** A schema has refused the event or the state, as after a deploy. */
-const INVALID: readonly unknown[] = [USAGE_CODE, 'invalid-event', 'invalid-state'];
+const INVALID: readonly unknown[] = ['invalid-event', 'invalid-state'];
 const OTHER_IDENTITY =
   'now has another id or key, and so another idempotency key. Make random values in a step. ' +
   'A retry redrives the old event, unless you discard its dead letter. A failed job starts anew: cancel it under its old key';
@@ -254,7 +255,8 @@ export function endCall(run: Run, record: StoredStep, { result, error }: TaskOut
 
 function holdCall(run: Run, record: StoredStep, error: CallError, thenEveryMs: number | undefined): void {
   // The request stays open, and a retry redrives its dead letter.
-  if (error.code === 'dead-letter') return run.hold(record, { ...failureOfCall(error), thenEveryMs });
+  if (error.code === 'dead-letter')
+    return run.hold(record, { ...failureOfCall(error), thenEveryMs: hasLostResult(error) ? undefined : thenEveryMs });
   delete record.task;
   record.repeat = (record.repeat ?? 0) + 1;
   if (error.code === 'discarded') run.save(record);
@@ -285,7 +287,7 @@ function isUnanswered({ cause }: CallError): boolean {
 
 function hasFailedForGood(error: CallError): boolean {
   const { name, code } = propertiesOf(error.cause);
-  if (name === 'NonRetryableError' && !INVALID.includes(code)) return true;
+  if (name === 'NonRetryableError' && !INVALID.includes(code) && !isUsageCode(code)) return true;
   return FINAL.includes(error.code) && !isUnanswered(error);
 }
 

@@ -26,7 +26,7 @@ import {
   taskOf,
 } from '../../runs/attempts.ts';
 import type { RunTask, StepContext } from '../../runs/context.ts';
-import { failureOf, messageOf, USAGE_CODE } from '../../runs/errors.ts';
+import { failureOf, isUsageCode, messageOf } from '../../runs/errors.ts';
 import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { type Scope, scopes } from '../../runs/scope.ts';
@@ -92,7 +92,7 @@ export class Step extends Request {
       const value = await this.#call(task, { warn, inside: label, attempt: context.attempt }, () =>
         this.#action(context),
       );
-      return asTaskResult(value, 'its result');
+      return asTaskResult(value);
     } catch (error) {
       if (!isTriedAgain(task, error, attempts)) throw marked(error);
       // Kept in memory, and stored when the step ends. It is not worth a commit of its own.
@@ -158,7 +158,7 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
   if (attempts === 1 && isStillUnbegun(record, error)) record.isUnbegun = true;
   else record.isUnbegun &&= undefined;
   if (error === undefined) return run.end(record, 'done', { attempts, result, checkpoint: undefined });
-  if (error.isUncertain || error.code === USAGE_CODE) record.isUncertain = true;
+  if (error.isUncertain || isUsageCode(error.code)) record.isUncertain = true;
   record.checkpoint = checkpoint;
   delete record.task;
   // It stays pending: the run abandons it, or starts it again if `run` asks for it.
@@ -179,8 +179,8 @@ function isStillUnbegun(record: StoredStep, error: (TaskOutcome['error'] & RunTa
 /** The step has used up its attempts, or has returned an invalid result. */
 function failOrHold(run: Run, record: StoredStep, error: NonNullable<TaskOutcome['error']>, attempts: number): void {
   // An invalid result holds the run: the step's work has succeeded, and a fallback would repeat it.
-  if (error.code === USAGE_CODE) delete record.thenEveryMs;
-  const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.undoing);
+  if (isUsageCode(error.code)) delete record.thenEveryMs;
+  const mayFail = record.throwsIfExhausted && (!isUsageCode(error.code) || run.head.undoing);
   if (mayFail) run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
   else run.hold(record, { attempts, ...failureOf(error) });
 }

@@ -7,6 +7,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, parseTime, type Timer } from '../../../core/hooks/index.ts';
+import { epochMsOf, TIME_CLASSES } from '../../../core/kit/given-time.ts';
 import { withoutCarriedStart } from '../../runs/carried-start.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { faultInNumbers, faultInOptions } from '../../runs/options.ts';
@@ -30,16 +31,18 @@ export function sleep(replay: Replay, name: string, ms: number): Promise<never> 
   return replay.add(new Sleep(replay, name, (nowMs) => nowMs + Math.max(0, ms)), fault);
 }
 
-export function sleepUntil(replay: Replay, name: string, time: Date | number | string): Promise<never> {
+export function sleepUntil(replay: Replay, name: string, time: unknown): Promise<never> {
   const atMs = millisecondsOf(time);
   const fault =
-    faultInNumbers({ time: atMs }) && `needs a Date, milliseconds since 1970 or an RFC 3339 time, found ${time}`;
+    faultInNumbers({ time: atMs }) &&
+    `needs ${TIME_CLASSES}, milliseconds since 1970 or an RFC 3339 time, found ${time}`;
   return replay.add(new Sleep(replay, name, () => Math.max(0, atMs)), fault);
 }
 
-function millisecondsOf(time: Date | number | string): number {
+function millisecondsOf(time: unknown): number {
   try {
-    return typeof time === 'string' ? parseTime(time) : time.valueOf();
+    if (typeof time === 'number') return time;
+    return typeof time === 'string' ? parseTime(time) : epochMsOf(time);
   } catch {
     return Number.NaN;
   }

@@ -15,6 +15,7 @@ import type { PathChange } from '../../../core/ensemble/history/range-diff.ts';
 import { Capability, ExtensionOp } from '../../../core/ensemble/jute/extensions.ts';
 import type { Stat } from '../../../core/ensemble/jute/stat.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { epochMsOf } from '../../../core/kit/given-time.ts';
 import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import { toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { CallOptions } from '../requests/call-options.ts';
@@ -24,10 +25,10 @@ import { unlessAbsent } from '../requests/unless-absent.ts';
 import { SessionHandle } from '../session/session-handle.ts';
 
 /**
- * A point in history. A zxid means the state after that transaction. A Date means the state after the last transaction
- * at or before that time.
+ * A point in history. A zxid means the state after that transaction. A Date, an Instant or a ZonedDateTime means the
+ * state after the last transaction at or before that time.
  */
-export type When = number | Date;
+export type When = number | Date | { readonly epochMilliseconds: number };
 
 /** The znodes at a point in history. Repeated reads always return the same result. */
 export interface PastView {
@@ -172,7 +173,7 @@ export class PastHandle extends SessionHandle implements Past {
       if (Number.isSafeInteger(when) && when >= 0) return toZxid(when);
       throw new EnsembleError('BAD_ARGUMENTS', null, `${when} is not a zxid; pass a time as a Date`);
     }
-    const time = when.getTime();
+    const time = epochMsOf(when);
     if (Number.isNaN(time)) throw new EnsembleError('BAD_ARGUMENTS', null, 'the date is invalid');
     return (await this.#askPast({ type: 'zxid', time }, null, options)).zxid;
   }

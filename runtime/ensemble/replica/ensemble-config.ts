@@ -120,7 +120,7 @@ export interface BackupCredentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken?: string | undefined;
-  readonly expiration?: Date | undefined;
+  readonly expiration?: Date | { readonly epochMilliseconds: number } | undefined;
 }
 
 const credentialsProvider: Field<() => Promise<BackupCredentials>> = {

@@ -297,7 +297,7 @@ export class KeptRecords implements CommitPart {
     if (deletion !== null) draft.add({ ...deletion, type: 'note', text: null });
     if (typeof deletedMs === 'number')
       draft.add(deletionNote({ partition, key }, { rankMs: deletedMs, expiresMs: draft.nowMs + DELETION_MS }));
-    const entries = imported && parseEntryChanges(imported.entries, 'as strings', Infinity);
+    const entries = imported && parseEntryChanges(imported.entries, 'JSON forms', Infinity);
     if (entries !== undefined) for (const one of this.#entryRecords(drafted, entries)) draft.add(one);
     const { event, type } = change;
     const outcome = type === 'set' ? 'set' : 'handled';

@@ -53,8 +53,20 @@ const WORKFLOW_MISTAKES: typeof MISTAKES = {
   'round-wrong-data': ['month: 3', "month: 'March'"],
 };
 
+const RESULT_MISTAKES: typeof MISTAKES = {
+  'job-returns-response': ["async () => (await fetch('/job')).status", "() => fetch('/job')"],
+  'job-returns-query-result': ['async () => (await query()).rows', '() => query()'],
+  'job-returns-set': ["['job']", 'new Set()'],
+  'job-returns-promise': ["['job']", 'Promise.resolve(1)'],
+  'job-returns-bytes': ["['job']", "Buffer.from('a')"],
+  'step-returns-response': ["(await fetch('/step')).status)", "(await fetch('/step')).clone()).then(() => 1)"],
+  'step-returns-bigint': ['cents: 1', 'cents: 1n'],
+  'workflow-returns-function': ["['workflow']", '() => 1'],
+  'task-returns-response': ["async () => (await fetch('/task')).status", "() => fetch('/task')"],
+};
+
 /** Compiles the programs in one run, as a project that has installed the package. @returns what the compiler printed */
-function compile(programs: Readonly<Record<string, string>>): string {
+function compile(programs: Readonly<Record<string, string>>, options: object = {}): string {
   const folder = mkdtempSync(join(tmpdir(), 'threadkeeper-types-'));
   try {
     mkdirSync(join(folder, 'node_modules'));
@@ -63,7 +75,10 @@ function compile(programs: Readonly<Record<string, string>>): string {
       symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
     for (const [name, source] of Object.entries(programs)) writeFileSync(join(folder, `${name}.mts`), source);
     const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, module: 'nodenext', types: ['node'] };
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+    writeFileSync(
+      join(folder, 'tsconfig.json'),
+      JSON.stringify({ compilerOptions: { ...compilerOptions, ...options } }),
+    );
     const tsc = join(root, 'node_modules/.bin/tsc');
     const { stdout, status } = spawnSync(tsc, ['--pretty', 'false'], { cwd: folder, encoding: 'utf8' });
     assert.is(status === 0, stdout === '', `the compiler ended with ${status}`);
@@ -118,6 +133,29 @@ types('the message for a wrong emitted event or a wrong value of a znode names t
   assert.match(
     errors.get('znode') ?? '',
     /'percent' are incompatible\.\s+Type 'string' is not assignable to type 'number'\.$/,
+  );
+});
+
+types('a result that JSON cannot hold does not compile, in a job, a step, a workflow and a task', () => {
+  const printed = compile(withMistakes('results', RESULT_MISTAKES));
+  const errors = printed.split(/^(?=\S)/m).filter((error) => error.includes('return plain data'));
+  assert.equal(errors.map((error) => error.split('.')[0]).sort(), Object.keys(RESULT_MISTAKES).sort(), printed);
+  assert.not.match(printed, /^results\.mts/m);
+});
+
+types('a time may be a Temporal value, and the types compile without the library for Temporal', () => {
+  const reading = (time: string) => `import { defineApp } from 'threadkeeper';
+    import 'threadkeeper/client'; import 'threadkeeper/streams'; import 'threadkeeper/testing'; import 'threadkeeper/workflow';
+    defineApp({}).read('orders', { from: ${time} });`;
+  const programs = {
+    instant: reading('Temporal.Now.instant()'),
+    zoned: reading('Temporal.Now.zonedDateTimeISO()'),
+    local: reading('Temporal.Now.plainDateISO()'),
+  };
+  assert.equal(compile(programs, { lib: ['esnext'] }).match(/^\w+(?=\.mts)/gm), ['local']);
+  assert.not.match(
+    compile({ date: reading('new Date()') }, { lib: ['es2023'], skipLibCheck: false }),
+    /Temporal|^date/m,
   );
 });
 

@@ -103,7 +103,7 @@ t('a total that is not JSON fails only the event that made it so', async () => {
   };
   await run(keeping(add), [1, 2, 3, 4, 5]);
   assert.equal(await seenBy('a'), [1, 3, 5]);
-  assert.match(failures().join(), /seen\.1: JSON cannot hold this Set.*a cycle/);
+  assert.match(failures().join(), /seen\.1 is a Set.*a cycle/);
 });
 
 t('add changes no constant that it has put into the total, or returned', async () => {

@@ -25,19 +25,15 @@ interface Basket {
   readonly items: number[];
 }
 
-class PlainBasket {
-  readonly items: number[] = [];
-}
-
 function put<Total extends Basket>(basket: Total, item: number): Total {
   basket.items.push(item);
   return basket;
 }
 
 const SEEDS: Readonly<Record<string, () => Basket>> = {
-  'an instance': () => new PlainBasket(),
+  'an object': () => ({ items: [] }),
   'a frozen object': () => Object.freeze({ items: [] }),
-  'an instance inside a frozen object': () => Object.freeze({ items: new (class extends Array<number> {})() }),
+  'an object without a prototype': () => Object.assign(Object.create(null), { items: [] }),
 };
 
 for (const [kind, seed] of Object.entries(SEEDS)) {
@@ -55,17 +51,25 @@ for (const [kind, seed] of Object.entries(SEEDS)) {
   });
 }
 
-t('a total that is an instance is written as it was after each value, and a throw leaves no trace in it', async () => {
+t('a total is written as it was after each value, and a throw leaves no trace in it', async () => {
   const putOrThrow = (basket: Basket, item: number): Basket => {
     if (put(basket, item).items.includes(0)) throw new Error('zero');
     return basket;
   };
-  await run(definePipeline('baskets', (from) => from(numbers).scan(putOrThrow, new PlainBasket()).to('out')));
+  await run(definePipeline('baskets', (from) => from(numbers).scan(putOrThrow, { items: [] }).to('out')));
   await topology.publish(numbers, [at(0, 'a', 1), at(1, 'a', 0), at(2, 'a', 2)]);
   assert.equal(JSON.stringify(valuesIn('out')), '[{"items":[1]},{"items":[1,2]}]');
 });
 
-t('a copy of a seed has its methods, and a seed that cannot change is still the same object', async () => {
+t('a seed that cannot change is still the same object', async () => {
+  const NONE = Object.freeze({ sum: 0 });
+  const isSeed = (total: { sum: number }) => ({ sum: Number(total === NONE) });
+  await run(definePipeline('totals', (from) => from(numbers).scan<{ sum: number }>(isSeed, NONE).to('firsts')));
+  await topology.publish(numbers, [at(0, 'a', 1), at(1, 'b', 10), at(2, 'a', 100)]);
+  assert.equal(valuesIn('firsts'), [{ sum: 1 }, { sum: 1 }, { sum: 0 }]);
+});
+
+t('a seed with an instance is refused, because its total would lose its methods in a restart', () => {
   class Tally {
     sum = 0;
     plus(value: number): this {
@@ -73,42 +77,9 @@ t('a copy of a seed has its methods, and a seed that cannot change is still the 
       return this;
     }
   }
-  const NONE = Object.freeze({ sum: 0 });
-  const totals = definePipeline('totals', (from) => {
-    const values = from(numbers);
-    const tallies = values.scan((tally, value) => tally.plus(value), new Tally());
-    tallies.map(({ sum }) => sum).to('tallies');
-    values.scan<{ sum: number }>((total) => ({ sum: Number(total === NONE) }), NONE).to('firsts');
-  });
-  await run(totals);
-  await topology.publish(numbers, [at(0, 'a', 1), at(1, 'b', 10), at(2, 'a', 100)]);
-  assert.equal(valuesIn('tallies'), [1, 10, 101]);
-  assert.equal(valuesIn('firsts'), [{ sum: 1 }, { sum: 1 }, { sum: 0 }]);
-});
-
-t('a seed with private members is refused, because all keys would share it', () => {
-  const hidden = new WeakMap<object, number>();
-  class Rate {
-    readonly #factor = 2;
-    times(value: number): number {
-      return this.#factor * value;
-    }
-  }
-  class CompiledRate {
-    constructor() {
-      hidden.set(this, 2);
-    }
-    times(value: number): number {
-      return (hidden.get(this) ?? 0) * value;
-    }
-  }
-  for (const rate of [new Rate(), new CompiledRate()]) {
-    const seed = { rate, sum: 0 };
-    const add = (total: typeof seed, value: number) => ({ ...total, sum: total.sum + total.rate.times(value) });
-    const sums = (values: Stream<number>) => values.scan(add, seed).map(({ sum }) => sum);
-    const define = () => definePipeline('rated', (from) => sums(from(numbers)).to('out'));
-    assert.throws(define, /seed cannot be copied for each key, because class \w*Rate has private members/);
-  }
+  const tallies = (values: Stream<number>) => values.scan((tally, value) => tally.plus(value), new Tally());
+  const define = () => definePipeline('tallies', (from) => tallies(from(numbers)).to('out'));
+  assert.throws(define, /the seed is an instance of Tally, which would not come back/);
 });
 
 t('to takes its ids from the function id, and fails a value for which that returns nothing', async () => {

@@ -97,7 +97,7 @@ t('after a fix, a redrive gives its step only those values of the event that it 
 
 t('an event that is too early reaches all steps by a redrive, once its time has come', async () => {
   const p = definePipeline('p', (from) => {
-    const values = from('in').mapAsync(async (value) => value);
+    const values = from('in', { aheadMs: 60_000 }).mapAsync(async (value) => value);
     return [values.to('copy'), values.keep()];
   });
   await open({ handlers: [p] });

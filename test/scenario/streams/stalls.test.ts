@@ -87,7 +87,8 @@ t('a result that JSON cannot hold is the dead letter, also for a topic without a
 
 t('first values from a wrong clock make no later value late', async () => {
   const future = 1000 * 86_400;
-  await run(sums);
+  const limited = definePipeline('limited', (from) => sums(from(numbers, { aheadMs: 60_000 })).to('out'));
+  topology = await testTopology({ handlers: [limited] });
   await topology.publish(numbers, [at(future, 'a', 7), at(future + 1, 'a', 8), ...threeWindows]);
   assert.equal(values(), [1, 2, 3]);
 });

@@ -225,7 +225,7 @@ t('keep follows the results of a state that has got a value out of order', async
 
 t('idleMs closes a window over windows, and late and early values go to the topic for discarded ones', async () => {
   const nested = definePipeline('nested', (from) =>
-    from(numbers, { idleMs: 2000, discarded: 'discarded' })
+    from(numbers, { idleMs: 2000, aheadMs: 60_000, discarded: 'discarded' })
       .window(TEN_SECONDS)
       .aggregate(SUM)
       .window({ tumbling: { sizeMs: 20_000 } })
@@ -293,8 +293,8 @@ const BAD_VALUES: readonly (readonly [RegExp, (stream: Loose) => Loose])[] = [
   [/^step map: .* promise.* handler/, (s) => s.map(() => Promise.reject(new Error('unheard')))],
   [/^step map: .* undefined/, (s) => s.map(() => undefined)],
   [/^step keyBy: .* found undefined/, (s) => s.keyBy(() => {})],
-  [/^step scan: the total: JSON cannot hold this Set/, (s) => s.scan(() => new Set(), 0)],
-  [/^step scan: the total\.at: this Date would not come back/, (s) => s.scan(() => ({ at: new Date(0) }), 0)],
+  [/^step scan: the total is a Set/, (s) => s.scan(() => new Set(), 0)],
+  [/^step scan: the total\.at is a Date, which would not come back/, (s) => s.scan(() => ({ at: new Date(0) }), 0)],
   [
     /^step window: .*sum\.of is "1", not a number/,
     (s) => s.window(TEN_SECONDS).aggregate({ sum: { by: 'sum', of: String } }),

@@ -112,7 +112,8 @@ export const RUN_REQUESTS = {
     const letters = timerLettersOf(runs);
     const stopped = version === null ? await runs.read(letters.keys.filter((key) => key.startsWith(prefix))) : [];
     const { count } = await runs.backend.retryAll(selection);
-    await letters.discardOf(stopped.filter((run) => run.canRetry && hasLabels(selection, run.status, run.hasProblem)));
+    const covered = stopped.filter((run) => run.canRetry && !run.repeatsWork);
+    await letters.discardOf(covered.filter((run) => hasLabels(selection, run.status, run.hasProblem)));
     return { retried: count };
   }),
   /** Deletes the ended runs of these keys, except those that a parent still needs. */

@@ -115,7 +115,7 @@ async function withUnstarted(runs: OperatorRuns, range: Range, { entries, next }
 
 function isCoveredBy(change: string, run: ListedRun, { status, phase }: RunFilter): boolean {
   if (change === 'cancel') return isCancelledWithAll(run, status ?? phase);
-  return change === 'retry' ? run.canRetry : run.canRemove === true;
+  return change === 'retry' ? run.canRetry && !run.repeatsWork : run.canRemove === true;
 }
 
 /** What the indexes can find of a filter. */

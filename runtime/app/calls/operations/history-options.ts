@@ -6,12 +6,12 @@ import { firstMomentAt, localTimeIn } from '../../../../core/kit/time-zone.ts';
 import { lacksZone } from '../../../../core/kit/written-time.ts';
 import type { HistoryBound } from '../../../pipelines/operations/keys/histories.ts';
 
-/** Selects the windows that `historyOf` returns. A time is a `Date`, a date as a string, or milliseconds since 1970. */
+/** Selects the windows that `historyOf` returns. A time is a `Date`, an `Instant`, a `ZonedDateTime`, a date as a string, or milliseconds since 1970. */
 export interface HistoryOptions {
   /** Only windows that start at this time or later. */
-  readonly from?: Date | string | number | undefined;
+  readonly from?: Date | { readonly epochMilliseconds: number } | string | number | undefined;
   /** Only windows that start before this time. */
-  readonly to?: Date | string | number | undefined;
+  readonly to?: Date | { readonly epochMilliseconds: number } | string | number | undefined;
   /** The IANA time zone of a `from` or `to` that is a string without a zone, such as `2027-05-01`. Default: that of the table's `days` or `months`, or else UTC. */
   readonly timezone?: string | undefined;
   /** Default: all. */

@@ -20,12 +20,12 @@ export const PAGE_EVENTS_MAX = 2000;
 const HELD_EVENTS = 16_000;
 const PAGE_EVENTS_MIN = 50;
 
-/** Selects the events that `read` gives. A time is a `Date`, milliseconds since 1970, or a string, which is in UTC unless it has an offset. */
+/** Selects the events that `read` gives. A time is a `Date`, an `Instant`, a `ZonedDateTime`, milliseconds since 1970, or a string, which is in UTC unless it has an offset. */
 export interface ReadOptions {
   /** Only events whose `time` is this or later. */
-  readonly from?: Date | string | number | undefined;
+  readonly from?: Date | { readonly epochMilliseconds: number } | string | number | undefined;
   /** Only events whose `time` is before this. */
-  readonly to?: Date | string | number | undefined;
+  readonly to?: Date | { readonly epochMilliseconds: number } | string | number | undefined;
   /** Only events with this key. */
   readonly key?: string | undefined;
 }

@@ -823,7 +823,7 @@ export abstract class Operations {
    * Says that no event before this time will come, as at the end of a file or of a test. Once the pipeline has handled what is stored, its
    * watermarks move there, so windows close and joins expire. It resolves when those results are committed. Earlier events are late from
    * then on, until you reprocess the pipeline. For several pipelines in a row, advance each in turn.
-   * @param time  a `Date`, an RFC 3339 string, or milliseconds since 1970
+   * @param time  a `Date`, an `Instant`, a `ZonedDateTime`, an RFC 3339 string, or milliseconds since 1970
    * @throws RangeError if the pipeline is paused, or none of its operators acts on time; TypeError for an invalid time
    *
    * @example
@@ -834,7 +834,10 @@ export abstract class Operations {
    * meters.events('counts').length; // → 1
    * await meters.close();
    */
-  async advanceTime(pipeline: string, time: Date | string | number): Promise<void> {
+  async advanceTime(
+    pipeline: string,
+    time: Date | { readonly epochMilliseconds: number } | string | number,
+  ): Promise<void> {
     await this.perform('advanceTime', { pipeline, toMs: advanceMsOf(time) });
   }
 }

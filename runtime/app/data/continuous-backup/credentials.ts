@@ -1,6 +1,7 @@
 /** The credentials of a bucket: from the user's function, which is asked again before they expire, or from the `AWS_*` variables. */
 
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { epochMsOf } from '../../../../core/kit/given-time.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { BackupCredentials } from '../../../ensemble/settings.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
@@ -47,7 +48,7 @@ export class Credentials {
     let keepMs = 0;
     try {
       const credentials = await this.#provide();
-      const leftMs = (credentials.expiration?.getTime() || Number.POSITIVE_INFINITY) - wallMs();
+      const leftMs = (epochMsOf(credentials.expiration) || Number.POSITIVE_INFINITY) - wallMs();
       keepMs = Math.min(KEEP_MS_MAX, leftMs / 2);
       return credentials;
     } finally {
@@ -68,7 +69,7 @@ export function readCredentials(given: unknown): BackupCredentials {
     accessKeyId: text(accessKeyId),
     secretAccessKey: text(secretAccessKey),
     sessionToken: text(sessionToken),
-    expiration: expiration instanceof Date ? expiration : new Date(text(expiration)),
+    expiration: new Date(typeof expiration === 'string' ? text(expiration) : epochMsOf(expiration)),
   };
 }
 

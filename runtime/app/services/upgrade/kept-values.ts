@@ -315,7 +315,7 @@ class Backlog {
       () => before?.deletedMs ?? (deletion == null ? null : Number(deletion)),
     );
     if (change.type === 'set' && effect.reply?.error === undefined) {
-      const entries = parseEntryChanges(importedEntries(change.change).entries, 'as strings', Infinity);
+      const entries = parseEntryChanges(importedEntries(change.change).entries, 'JSON forms', Infinity);
       if (entries !== undefined) await this.#target.addEntries(key, entries);
     }
     if (effect.text === undefined) return;

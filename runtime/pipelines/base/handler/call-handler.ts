@@ -296,7 +296,7 @@ function callWithState(
         key,
         lineage: declares?.tasks ? withPriority(withTrace(chain, trace), priority) : lineage,
         declares,
-        dates: datesOf(loaded),
+        takes: takesOf(loaded),
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),
       };
@@ -311,13 +311,13 @@ function callWithState(
   });
 }
 
-const NO_DATES = { state: 'refused', entries: 'refused' } as const;
-const REVIVED_DATES = { state: 'as strings', entries: 'refused' } as const;
+const PLAIN = { state: 'plain data', entries: 'plain data' } as const;
+const REVIVED = { state: 'JSON forms', entries: 'plain data' } as const;
 
-/** A schema can turn the string into a Date again. A run stores the data of its events, in which a Date becomes a string. */
-function datesOf({ state, declares }: LoadedHandler): CalledKey['dates'] {
+/** A schema can turn a string into a Date again. A run stores the data of its events, in which a Date becomes a string. */
+function takesOf({ state, declares }: LoadedHandler): CalledKey['takes'] {
   if (declares?.view?.runs !== undefined) return undefined;
-  return state === true ? NO_DATES : REVIVED_DATES;
+  return state === true ? PLAIN : REVIVED;
 }
 
 /** Gives a call its key's state, and whatever else the handler has declared. */

@@ -290,7 +290,7 @@ function returned(value: unknown): AttemptEnd {
     return { type: 'returned', result: taskValueText(value, 'its result') };
   } catch (error) {
     // The work is done, and a retry would repeat it.
-    return attemptFailure('invalid-result', plainErrorOf(error).message, false);
+    return attemptFailure('invalid-result', `its work has run, but ${plainErrorOf(error).message}`, false);
   }
 }
 

@@ -8,6 +8,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { GeneratedBatch } from '../../../../core/events/scheduling/overflow.ts';
+import { losslessJson } from '../../../../core/kit/lossless-json.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { retry } from '../../../kit/retry.ts';
@@ -137,8 +138,7 @@ export class Checkpoint {
 }
 
 function textOf(checkpoint: unknown): string {
-  const text: string | undefined = JSON.stringify(checkpoint);
-  if (text === undefined) throw new TypeError(`a checkpoint must be JSON, found ${typeof checkpoint}`);
+  const text = losslessJson(checkpoint, 'checkpoints');
   const bytes = Buffer.byteLength(text);
   if (bytes > CHECKPOINT_BYTES_MAX) {
     throw new RangeError(`a checkpoint of ${bytes} bytes is larger than ${CHECKPOINT_BYTES_MAX}`);

@@ -12,7 +12,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type ChangedTable, countChanges, JoinedChanges } from '../../../../core/events/operators/joined-changes.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
-import { classIn, survivesJson, unstorableIn } from '../../../../core/events/operators/state-values.ts';
+import { survivesJson, unstorableIn } from '../../../../core/events/operators/state-values.ts';
 import { anchorOf, type StorePosition, TAIL_OFFSETS } from '../../../../core/events/state/store-trust.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
@@ -271,10 +271,7 @@ function refuseChangedValues(tables: readonly ChangedTable[]): void {
   for (const { operator, changes } of tables)
     for (const { key, value } of changes) {
       if (value === undefined || survivesJson(value)) continue;
-      const entry = `the entry ${JSON.stringify(key)} of operator ${operator}`;
-      const name = classIn(value);
-      const problem =
-        unstorableIn(value, entry) ?? (name && `${entry} has an instance of ${name}, which would lose its methods`);
+      const problem = unstorableIn(value, `the entry ${JSON.stringify(key)} of operator ${operator}`);
       if (problem === null) continue;
       const advice =
         'State has to be plain JSON: store a list for a Set, an object for a Map or an instance, and a number for a Date';

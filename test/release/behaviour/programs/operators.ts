@@ -5,7 +5,11 @@ import { rowsOf } from '../../../unit/plugins/operators/random-rows.ts';
 import { RETRY, type Scene } from '../scene.ts';
 import { ownMessage } from '../trace.ts';
 
-const WINDOW = { by: 'data.key', aggregates: { count: { by: 'count' }, sum: { by: 'sum', of: 'data.value' } } };
+const WINDOW = {
+  by: 'data.key',
+  aheadMs: 3_600_000,
+  aggregates: { count: { by: 'count' }, sum: { by: 'sum', of: 'data.value' } },
+};
 const SIDES = { left: { part: 'type', is: 'l' }, right: { part: 'type', is: 'r' }, by: 'data.key' };
 
 export async function playOperators(scene: Scene): Promise<void> {
@@ -54,7 +58,13 @@ function drawStateful({ dice, seed }: Scene) {
     { use: 'window', options: { ...WINDOW, session: { gapMs: 1200 }, outOfOrderMs } },
     {
       use: 'join',
-      options: { ...SIDES, withinMs: 1200, outOfOrderMs, unmatched: dice.pick(['none', 'left', 'both']) },
+      options: {
+        ...SIDES,
+        aheadMs: 3_600_000,
+        withinMs: 1200,
+        outOfOrderMs,
+        unmatched: dice.pick(['none', 'left', 'both']),
+      },
     },
     { use: 'dedupe', options: { by: [dice.pick(['id', 'data.key'])], withinMs: 3000 } },
     { use: 'lookup', options: { table: SIDES.right, as: 'row' } },

@@ -80,7 +80,7 @@ t('map replaces bytes with the new data', async () => {
   assert.equal([output?.event.data, output?.event.data_base64], [{ kind: 't' }, undefined]);
 });
 
-t('aggregates leave out missing values as SQL does, and the event still counts', async () => {
+t('aggregates of numbers leave out missing values, and a count of a part leaves out no string', async () => {
   const rules = ['sum', 'mean', 'min', 'count'].map((by) => [`${by}Of`, { by, of: 'data' }]);
   const bench = await operatorBench(window, {
     ...TENS,
@@ -92,27 +92,30 @@ t('aggregates leave out missing values as SQL does, and the event still counts',
     return [count, countOf, sumOf, meanOf, minOf];
   });
   assert.equal(results, [
-    [7, 2, 4, 2, 1.5],
+    [7, 5, 4, 2, 1.5],
     [1, 0, null, null, null],
   ]);
 });
 
+/** On a virtual clock, there is no limit by default. */
+const HOUR_AHEAD = { aheadMs: 3_600_000 };
+
 t('an event from a clock that is years ahead is discarded, and makes no other late', async () => {
-  const windows = await operatorBench(window, { ...TENS, discarded: 'bin', late: 'late' });
+  const windows = await operatorBench(window, { ...TENS, ...HOUR_AHEAD, discarded: 'bin', late: 'late' });
   const outputs = windows.feed(at(1), at(YEARS), at(2), at(10), at(3));
   assert.equal(counts(outputs), ['too-early', 2, 'late']);
   assert.equal(
     outputs.map(({ topic }) => topic),
     ['bin', null, 'late'],
   );
-  const joins = await operatorBench(join, JOIN);
+  const joins = await operatorBench(join, { ...JOIN, ...HOUR_AHEAD });
   assert.equal(told(joins.feed(at(1), at(YEARS), at(2, 'r'))), ['too-early', { left: 1, right: 2 }]);
 });
 
 t('a stream in the future works, and event time starts again if its first event had a wrong clock', async () => {
-  const forecast = await operatorBench(window, TENS);
+  const forecast = await operatorBench(window, { ...TENS, ...HOUR_AHEAD });
   assert.equal(counts(forecast.feed(at(YEARS), at(YEARS + 86_400), at(2 * YEARS))), [1, 1]);
-  const wrong = await operatorBench(window, TENS);
+  const wrong = await operatorBench(window, { ...TENS, ...HOUR_AHEAD });
   assert.equal(counts(wrong.feed(at(YEARS), at(1), at(2), at(YEARS), at(10))), ['too-early', 2]);
   assert.match(wrong.lines.join('\n'), /^event time was 87576 h in the future, so a clock was wrong/);
 });

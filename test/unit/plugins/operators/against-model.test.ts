@@ -237,6 +237,7 @@ function property(name: string, check: (draw: Draw, same: Same) => Promise<void>
 type Same = (lines: readonly string[], run: RoughRun, expected: Expected) => void;
 
 const WINDOW = {
+  aheadMs: 3_600_000,
   by: 'data.key',
   aggregates: {
     count: { by: 'count' },
@@ -293,7 +294,10 @@ property('joins', async (draw, same) => {
     outOfOrderMs: pick(draw, [0, 1000]),
     unmatched: pick(draw, ['none', 'left', 'both']),
   };
-  const [rows, run] = [rowsOf(draw), new RoughRun(draw, { use: 'join', options: { ...SIDES, ...rules } })];
+  const [rows, run] = [
+    rowsOf(draw),
+    new RoughRun(draw, { use: 'join', options: { ...SIDES, aheadMs: 3_600_000, ...rules } }),
+  ];
   same(ids(await run.play(rows)), run, joinModel(rows, rules));
 });
 
@@ -324,7 +328,7 @@ property('windows with idleMs count every punctual event', async (draw, same) =>
 
 property('joins with idleMs pair every punctual event', async (draw, same) => {
   const rules = { withinMs: 1200, unmatched: 'both' };
-  const run = new RoughRun(draw, { use: 'join', options: { ...SIDES, ...rules, idleMs: 1000 } });
+  const run = new RoughRun(draw, { use: 'join', options: { ...SIDES, aheadMs: 3_600_000, ...rules, idleMs: 1000 } });
   const rows: Row[] = [];
   same(ids(await run.play(punctual(draw, run.clock, rows))), run, joinModel(rows, rules));
 });

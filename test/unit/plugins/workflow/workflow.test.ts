@@ -387,11 +387,11 @@ t("firing a run's timer early ends the wait that it was set for, and no later on
 
 const MISTAKES: readonly (readonly [RegExp, Run])[] = [
   [
-    /step "x" failed: its result is not JSON \("m" is of type Map\): use plain/,
-    (c) => c.step('x', () => ({ m: new Map() })),
+    /step "x" failed: its work has run, but its result is not JSON \(m is a Map\)/,
+    (c) => c.step<unknown>('x', () => ({ m: new Map() })),
   ],
-  [/step "x" failed: .*it is of type Response/, (c) => c.step('x', () => new Response(''))],
-  [/step "x" failed: its result is too large/, (c) => c.step('x', () => 'x'.repeat(4_000_000))],
+  [/step "x" failed: .*a value is a Response/, (c) => c.step<unknown>('x', () => new Response(''))],
+  [/step "x" failed: its work has run, but its result is too large/, (c) => c.step('x', () => 'x'.repeat(4_000_000))],
   [/step "y" is called inside step "x": call it from run/, (c) => c.step('x', () => c.step('y', note('y')))],
   [
     /step "x" is called while another .*: give each/,
@@ -410,7 +410,7 @@ const MISTAKES: readonly (readonly [RegExp, Run])[] = [
     async (c) => unchecked<{ emit(...all: unknown[]): void }>(c).emit('out', { type: 't' }),
   ],
   [
-    /emit "x" has data that is not JSON \("n" is a bigint\)/,
+    /emit "x" has data that is not JSON \(n is a bigint\)/,
     async (c) => c.emit('x', 'out', { type: 't', data: { n: 1n } }),
   ],
   [/waitFor "cancel" would wait forever/, (c) => c.waitFor('cancel')],
@@ -475,7 +475,7 @@ t('a lost wait, a listener and a handled rejection get no warning', async () => 
 for (const [message, run] of [
   [/step "x" is not awaited.*put await/, async (c) => void c.step('x', note('x'))],
   [/step "x" is not awaited/, async (c) => ['x'].forEach(async (name) => void (await c.step(name, note('x'))))],
-  [/the result of run is not JSON \("1" is NaN\)/, async () => Number.NaN],
+  [/the result of run is not JSON \(1 is NaN\)/, async () => Number.NaN],
   [/emit "x" needs a topic/, async (c) => c.emit('x', 'out', JSON.parse('{}'))],
 ] satisfies [RegExp, Run][]) {
   t(`a run that has returned is held, and a fix lets it end: ${message.source}`, async () => {

@@ -68,7 +68,7 @@ t('the text reaches another thread as text', () => {
 });
 
 t('an entry takes text as it is, and stores the whole of an event whose data is text', () => {
-  const changes = parseEntryChanges({ text: textEntry(TEXT), event: asText() }, 'as strings');
+  const changes = parseEntryChanges({ text: textEntry(TEXT), event: asText() }, 'JSON forms');
   assert.equal([...(changes?.texts?.values() ?? [])], [TEXT, JSON.stringify(EVENT)]);
 });
 

@@ -132,7 +132,9 @@ source('a checkpoint that is too large or not JSON fails the generator, and publ
     const run = await start({ propagator: MODEL });
     feed.push({ events: events('1'), checkpoint });
     await eventually(() => statusOf(run).generator === 'failed');
-    assert.ok(run.lines.some((line) => /plugin scripted-generator failed in generate: .*(larger|BigInt)/.test(line)));
+    assert.ok(
+      run.lines.some((line) => /plugin scripted-generator failed in generate: .*(larger|is a bigint)/.test(line)),
+    );
     assert.equal(idsIn('t')[0], []);
     await run.pipelines.close();
   }
