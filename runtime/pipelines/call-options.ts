@@ -6,6 +6,7 @@ const KNOWN = {
   request: ['pipeline', 'timeoutMs', 'signal', 'onDuplicate'],
   events: ['onGap'],
   pause: ['only'],
+  catchUp: ['timeoutMs', 'signal'],
   cancel: ['key', 'id'],
   setState: ['ifState', 'raw'],
   timeline: ['pipeline', 'limit', 'before'],
@@ -15,5 +16,6 @@ const KNOWN = {
 /** @throws TypeError for an unknown option */
 export function checkCall(call: keyof typeof KNOWN, options: unknown): void {
   // `names.map(app.pause)` passes an index.
-  if (call !== 'pause' || typeof options !== 'number') checkOptionNames(call, options, KNOWN[call]);
+  const isIndex = typeof options === 'number' && (call === 'pause' || call === 'catchUp');
+  if (!isIndex) checkOptionNames(call, options, KNOWN[call]);
 }

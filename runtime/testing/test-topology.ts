@@ -550,8 +550,8 @@ export class TestTopology extends CoordinatedOperations {
   protected async perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
     const [name, params] = args;
     const run = () => this.#localCalls.perform(this.#host, ...args);
-    if (OPERATIONS[name].isLong === true) return await this.#advanceUntilSettled(run());
-    if (OPERATIONS[name].access === 'read') return await run();
+    const { access, isLong } = OPERATIONS[name];
+    if (access === 'read') return await (isLong === true ? this.#advanceUntilSettled(run()) : run());
     this.#onNewWork();
     // The clock must not run while the code loads.
     if (name === 'erase') await import('../pipelines/operations/maintenance/erase.ts');

@@ -1,6 +1,6 @@
 /** `catchUp` and `advanceTime` wait for a busy key whose queue has moved to the index, but not for one that is stuck. */
 
-import { defineHandler, NonRetryableError, RetryLaterError, UnavailableError } from 'threadkeeper/plugin';
+import { defineHandler, NonRetryableError, RetryLaterError } from 'threadkeeper/plugin';
 import { testTopology, VirtualClock } from 'threadkeeper/testing';
 import { assert, suite } from '../support/suite.ts';
 import { countsIn, HOUR_MS, pastAt, reading, type Topology, windowOf } from '../support/time-topology.ts';
@@ -66,6 +66,7 @@ function failing(error: Error, attempts = Infinity) {
 const AWAITED: Readonly<Record<string, Setup>> = {
   'a busy key': {},
   'a busy key that has short backoffs': { onOdd: failing(new Error('not yet'), 2) },
+  'a busy key that has a long backoff': { onOdd: failing(new RetryLaterError('later', 20_000), 1) },
   'a busy key that is throttled': { handler: { limits: { perKey: { perSecond: 5, burst: 1 } } } },
   'a busy key among priorities': { handler: { priorities: true } },
 };
@@ -84,38 +85,18 @@ for (const [name, setup] of Object.entries(AWAITED)) {
   });
 }
 
-const STUCK: Readonly<Record<string, Setup>> = {
-  'is parked': { onOdd: failing(new NonRetryableError('no')), handler: { onPoison: 'park' } },
-  'has a long backoff': { onOdd: failing(new RetryLaterError('later', HOUR_MS)) },
-  'has short backoffs without end': {
-    onOdd: failing(new Error('no')),
-    handler: { retry: { attempts: 1000, delayMs: 500, maxDelayMs: 500 } },
-  },
-  'calls a service that is unavailable': { onOdd: failing(new UnavailableError('away')) },
-};
+t('catchUp rejects at an event that is parked', async () => {
+  await openBusy({ onOdd: failing(new NonRetryableError('no')), handler: { onPoison: 'park' } });
+  await assert.rejects(topology.catchUp('enrich'), /is blocked by a parked event/);
+  assert.is(handled, COUNT / 2 + 1);
+});
 
-for (const [name, setup] of Object.entries(STUCK)) {
-  t(`catchUp stops waiting at an event that ${name}`, async () => {
-    await openBusy(setup);
-    const startMs = clock.now();
-    await topology.catchUp('enrich');
-    assert.is(handled, COUNT / 2 + 1);
-    assert.ok(clock.now() - startMs < 10_000);
-  });
-}
-
-t('catchUp does not wait for the attempt that follows a long backoff', async () => {
-  let attempts = 0;
-  await openBusy({
-    onOdd: () =>
-      ++attempts === 1
-        ? Promise.reject(new RetryLaterError('later', 2000))
-        : clock.wait(15_000, new AbortController().signal),
-  });
-  await topology.advance(10_000);
+t('catchUp stops waiting at an event that its handler has postponed', async () => {
+  await openBusy({ onOdd: failing(new RetryLaterError('later', HOUR_MS, { usesAttempt: false })) });
+  const startMs = clock.now();
   await topology.catchUp('enrich');
-  assert.equal([attempts, handled], [2, COUNT / 2 + 1]);
-  await topology.advance(15_000);
+  assert.is(handled, COUNT / 2 + 1);
+  assert.ok(clock.now() - startMs < 10_000);
 });
 
 t('catchUp does not wait for a delayed event, even once that runs', async () => {

@@ -125,6 +125,8 @@ export class PendingEvent implements DueItem {
   failure: { readonly message: string; readonly outage: Outage | null } | null = null;
   /** The sum of its backoffs. Infinity after a long one, and if an earlier process has stored one. */
   backoffsMs = 0;
+  /** Its last call has asked to wait without using an attempt. */
+  isPostponed = false;
   /** Set from its last attempt until `onFailure` has returned: its next call goes there. */
   givenUp: GivenUp | null = null;
   /** It never starts again. */

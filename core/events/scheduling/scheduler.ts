@@ -20,7 +20,7 @@ import type { DeadLetter, Delivery } from '../contracts.ts';
 import { type Instant, isExpired, timesOf } from '../envelope/event-times.ts';
 import type { KeyMatcher } from '../envelope/key-selection.ts';
 import { firingOf, isFiring } from '../state/key-record.ts';
-import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/record-format.ts';
+import { AS_DELAYED, deliveryIn, isBackoffIn, type StoredEvent, type WaitingEvent } from '../state/record-format.ts';
 import { STAMPS_PER_MS } from '../tenants/lane.ts';
 import { CancelMarks } from './cancel-marks.ts';
 import { DueQueue } from './due-queue.ts';
@@ -300,6 +300,7 @@ export class Scheduler {
       const dueMs = stored.dueMs - this.gapOf(stored);
       if (dueMs < stored.dueMs && stored.dueMs > now.wallMs) this.#storeAgain(event);
       if (dueMs <= now.wallMs || event.status !== 'queued') continue;
+      event.isPostponed = !isBackoffIn(stored.text);
       this.#counts.move(event, 'retry');
       this.#due.add(dueMs, event);
     }

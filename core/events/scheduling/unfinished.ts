@@ -32,6 +32,16 @@ export interface UnfinishedEvent {
   readonly failure: string | null;
 }
 
+/** The events in memory that were stored or redriven before some offsets. */
+export interface EarlierEvents {
+  /** The partitions with one that runs, or waits for its turn or a retry. */
+  readonly awaited: ReadonlySet<number>;
+  /** The partitions with one that is parked, or waits behind a parked event. */
+  readonly blocked: ReadonlySet<number>;
+  /** The events and timers that have asked to wait. Neither they count, nor those behind them. */
+  readonly postponed: readonly PendingEvent[];
+}
+
 export class UnfinishedEvents {
   /** Whether the scheduler has a queue for each key, or for each partition. */
   by: 'key' | 'partition' = 'key';
@@ -137,14 +147,16 @@ export class UnfinishedEvents {
     return firsts;
   }
 
-  /** The partitions with a redriven event that waits only for its turn or its result. Visits every queue. */
-  redrivenPartitions(): ReadonlySet<number> {
-    const found = new Set<number>();
+  /** What a `catchUp` to these offsets has to know. Visits every queue. */
+  before(ends: Readonly<Record<string, number>>): EarlierEvents {
+    const found = { awaited: new Set<number>(), blocked: new Set<number>(), postponed: [] as PendingEvent[] };
     for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
-      const { first } = queue;
-      // One that is further back comes first once the events before it are handled.
-      if (first === null || first.hasCredit || first.isStuck || !first.kind.isPublished) continue;
-      if (first.delivery.offset < 0) found.add(first.partition);
+      const first = firstAwaitedIn(queue);
+      if (first === null) continue;
+      const { partition } = first;
+      if (isPutOff(first)) found.postponed.push(first);
+      else if ((queue.isBlocked || !found.awaited.has(partition)) && first.delivery.offset < (ends[partition] ?? 0))
+        (queue.isBlocked && !first.isInProgress ? found.blocked : found.awaited).add(partition);
       first.shrink();
     }
     return found;
@@ -201,6 +213,22 @@ export class UnfinishedEvents {
         if (at.partition === partition && at.status === status) found.push(at);
     return found;
   }
+}
+
+/** The queue's first event that its sender has not delayed, or what has asked to wait before it. */
+function firstAwaitedIn({ first }: KeyQueue): PendingEvent | null {
+  for (let at = first; at !== null; at = at.next) {
+    if (isPutOff(at)) return at;
+    // A redriven event is stored as a delayed one, and has no offset.
+    if (at.kind.isPublished && (at.stored?.as !== AS_DELAYED || at.delivery.offset < 0)) return at;
+    at.shrink();
+  }
+  return null;
+}
+
+/** It lasts through the next call, or events that keep asking for short waits might never all wait at once. */
+function isPutOff({ isPostponed, status }: PendingEvent): boolean {
+  return isPostponed && status !== 'committing';
 }
 
 /** A move commits the offset before the scheduler hears of it. */

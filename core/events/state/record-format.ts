@@ -9,6 +9,7 @@
  *
  * Where tenants or priorities decide the order, a queued event ends with its priority and its stamp, and may share its record: see packs.ts.
  * Its delivery is usually a list: see short-delivery.ts.
+ * A delivery with `isBackoff` waits for `dueMs` because it has failed. Any other has asked for that wait.
  * A waiting delivery with the offset -1 is a timer in its key's queue, or a redriven dead letter. The latter arrives with a negative id.
  *
  * The data is a string with its numbers first, so that a restart can keep a million records without parsing them.
@@ -53,6 +54,8 @@ export interface WaitingHead {
   readonly seek: number;
   /** With a rank, a queued event can leave memory: see backlog-index.ts. */
   readonly rank?: Rank | undefined;
+  /** Whether it waits for `dueMs` after a failure. */
+  readonly isBackoff?: boolean;
 }
 
 export interface WaitingEntry {
@@ -62,7 +65,7 @@ export interface WaitingEntry {
 }
 
 /** What the index of waiting events has of an event. */
-export interface StoredEvent extends Omit<WaitingHead, 'seek'> {
+export interface StoredEvent extends Omit<WaitingHead, 'seek' | 'isBackoff'> {
   /** The partition in its record's key. It differs from the event's if the pipeline now reads a topic with fewer partitions. */
   readonly home: number;
   /** Unique in its partition. The events of a key wait in the order of their ids. */
@@ -152,16 +155,17 @@ export type StoreRecord =
     };
 
 /** @throws TypeError, RangeError for an event that JSON cannot express */
-export function waitingText({ dueMs, as, seek, rank }: WaitingHead, pulled: Delivery): string {
+export function waitingText(head: WaitingHead, pulled: Delivery): string {
+  const { dueMs, as, seek, rank, isBackoff } = head;
   const json = dataTextOf(pulled.event);
   if (json !== undefined) {
     // The data comes last, where `deliveryIn` can find its end.
     const { data, ...attributes } = withoutText(pulled.event);
-    return withTextIn(waitingText({ dueMs, as, seek, rank }, { ...pulled, event: { ...attributes, data } }), json);
+    return withTextIn(waitingText(head, { ...pulled, event: { ...attributes, data } }), json);
   }
   const record = recordJsonOf(pulled.event) ?? null;
-  const short = rank !== undefined && record === null ? shortDeliveryOf(pulled) : null;
-  const delivery = short ?? { ...pulled, assignment: undefined };
+  const short = rank !== undefined && record === null && !isBackoff ? shortDeliveryOf(pulled) : null;
+  const delivery = short ?? { ...pulled, assignment: undefined, ...(isBackoff && { isBackoff }) };
   if (rank !== undefined) return JSON.stringify([dueMs, as, seek, delivery, record, rank.priority, rank.stamp]);
   return JSON.stringify(record === null ? [dueMs, as, seek, delivery] : [dueMs, as, seek, delivery, record]);
 }
@@ -174,6 +178,10 @@ export function headOf(text: string): Omit<WaitingHead, 'rank'> {
     as: Number(text.slice(first + 1, second)),
     seek: Number(text.slice(second + 1, text.indexOf(',', second + 1))),
   };
+}
+
+export function isBackoffIn(text: string | null): boolean {
+  return text !== null && JSON.parse(text)[3].isBackoff === true;
 }
 
 export function hasRank(text: string): boolean {
@@ -235,6 +243,7 @@ function dataRangeIn(text: string): { readonly from: number; readonly to: number
 function parseDelivery(text: string): Delivery {
   const [, , , delivery, record = null] = JSON.parse(text);
   if (isShort(delivery)) return fullDeliveryOf(delivery);
+  delete delivery.isBackoff;
   return record === null ? delivery : { ...delivery, event: withRecordJson(delivery.event, record) };
 }
 

@@ -609,6 +609,8 @@ export class Executor implements RunSource, CommitListener {
     timeline?.onFailed(event, failure.message);
     this.#announced.delete(event);
 
+    // Operators wait for an unavailable target in the same way, but that is a retry.
+    event.isPostponed = failure.usesAttempt === false && failure.isUnavailable !== true;
     const { attempt } = event;
     const outage = event.failure?.outage ?? null;
     const next = decideAfterFailure(

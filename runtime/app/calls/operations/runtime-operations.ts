@@ -24,7 +24,7 @@ import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
 import { advanceMsOf } from '../../../../core/events/reprocess/advance.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { KeyTask } from '../../../../core/events/results/key-tasks.ts';
-import type { RequestOptions } from '../../../../core/events/results/reply.ts';
+import { checkTimeout, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
@@ -42,9 +42,12 @@ import { type HistoryRef, type PipelineRef, pipelineName } from '../../../../cor
 import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
 import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import { filter, takeWhile } from '../../../kit/rxjs.ts';
 import type { SqlParameters } from '../../../kit/sql/requests.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import { listStates } from '../../../pipelines/base/state/list-states.ts';
 import { checkCall } from '../../../pipelines/call-options.ts';
@@ -76,12 +79,21 @@ export interface RuntimeOperations
     | `commandRun${string}`
   > {}
 
+type CatchUpOptions = {
+  /** How long to wait. Default: no limit. */
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+};
+
 /** Only `runsOf` passes it. */
 type Holds = { readonly holds?: boolean | undefined };
 
 export abstract class Operations {
   /** @internal The option `log`. */
   protected hostLog: Log | undefined;
+
+  /** @internal */
+  protected abstract get seams(): Required<Seams>;
 
   /** @internal */
   protected abstract perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>>;
@@ -202,20 +214,32 @@ export abstract class Operations {
   }
 
   /**
-   * Resolves once the pipeline has handled the events that were stored or redriven before this call. It does not wait for tasks, nor for
-   * events that are delayed, parked or in a long backoff, nor for those of their keys that wait behind them.
+   * Resolves once each event that was stored or redriven before this call is finished: handled, given up, expired or cancelled. It waits
+   * through retries, and for the backfill of an added table. A handler must not await it for its own pipeline.
    *
-   * With tenants or priorities, it waits through long backoffs too. A handler must not await it for its own pipeline.
+   * It does not wait for tasks, nor for an event that its sender has delayed. Nor does it wait for an event that its handler has
+   * postponed with `usesAttempt: false`, or for those behind it, except in a stream or after operators.
    * @returns the offset at which each partition ended
-   * @throws RangeError for an unknown pipeline, or a paused one with events left
+   * @throws RangeError for an unknown pipeline, and if an event waits for a person: it is parked, or the pipeline is paused or blocked
+   * @throws a TimeoutError after `timeoutMs`; the reason of `signal`
    *
    * @example
    * await topology.publish('orders', { type: 'order' });
    * await topology.catchUp('ship');
    * topology.events('shipped').length; // → 1
    */
-  async catchUp(pipeline: string): Promise<Readonly<Record<string, number>>> {
-    return await this.perform('catchUp', { pipeline });
+  async catchUp(pipeline: string, options?: CatchUpOptions & MapIndex): Promise<Readonly<Record<string, number>>> {
+    checkCall('catchUp', options);
+    const { timeoutMs, signal } = { ...options };
+    if (timeoutMs !== undefined) checkTimeout(timeoutMs);
+    signal?.throwIfAborted();
+    if (timeoutMs === undefined && signal === undefined) return await this.perform('catchUp', { pipeline });
+    return await withAnySignal([signal], async (waiting, abort) => {
+      const timeOut = (): void =>
+        abort(new DOMException(`pipeline ${pipeline} has not caught up within ${timeoutMs} ms`, 'TimeoutError'));
+      const stopTimer = timeoutMs === undefined ? undefined : this.seams.startTimer(timeoutMs, timeOut);
+      return await raceAbort(this.perform('catchUp', { pipeline }, waiting), waiting).finally(stopTimer);
+    });
   }
 
   /**

@@ -12,6 +12,7 @@ import { PHASES } from '../../../../core/events/entries/run-listing.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
 import { ADVANCE_MS_MAX } from '../../../../core/events/reprocess/advance.ts';
 import { TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
+import type { Reach } from '../../../../core/events/scheduling/progress.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX, SORTED_PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
 import {
@@ -30,7 +31,7 @@ import {
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardIssue } from '../../../../core/kit/standard-schema.ts';
 import { observeLater } from '../../../kit/observe-later.ts';
-import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
+import type { Offsets } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalOptions, RunOwners, RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
 import { boundsOf } from './history-options.ts';
@@ -167,6 +168,7 @@ const operations = {
     {
       inStop: 'repeats',
       followsPublishes: true,
+      isLong: true,
       hasStored: () => false,
       run: ({ pipeline }, host, signal) => untilCaughtUp(pipeline, host, 'finished', signal),
     },
@@ -570,11 +572,9 @@ export async function untilCaughtUp(
 ): Promise<Offsets> {
   await host.pipelines.maintenance.time.untilCounted(name, signal);
   const ends = await catchUp(name, host, reach, signal);
-  const { added } = host.pipelines.maintenance.backfills;
-  if (reach === 'finished' && added.mayBeDue(name)) {
-    await added.untilFilled(name, signal);
-    await host.allProcesses?.untilOthersFilled(name, signal);
-  }
+  const others = host.allProcesses?.filledInOthers.bind(host.allProcesses, name);
+  if (reach === 'finished')
+    await host.pipelines.maintenance.backfills.added.untilFilled(name, ends, { others, signal });
   await host.pipelines.keys.untilKept(name, signal);
   return ends;
 }

@@ -7,6 +7,7 @@ import type { BackfillOptions, BackfillReport } from '../../../../core/events/ba
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { TaskPage, TaskPageRequest } from '../../../../core/events/results/key-tasks.ts';
+import type { Progress, ProgressRequest } from '../../../../core/events/scheduling/progress.ts';
 import type { RemovalCutoff } from '../../../../core/events/scheduling/removal.ts';
 import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
@@ -20,7 +21,6 @@ import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import type { InspectedState, InspectRequest } from '../../../pipelines/base/handler/handler-runner.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { RequestRedrive } from '../../../pipelines/lifecycle/catalog-access.ts';
-import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
@@ -49,7 +49,6 @@ import { SharedLetters } from './shared-letters.ts';
 
 const REPLY_WITHIN_MS = 3000;
 /** Keeps the metrics current while nobody asks for a status. */
-const FILL_LOOK_MS = 100;
 const MEASURE_EVERY_MS = 30_000;
 const PARKED_MAX = 50;
 /** A reply has to fit into a znode. */
@@ -83,14 +82,13 @@ function responsesOf(
     stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
     held: ({ pipeline, ...request }: Of<InspectRequest>) => host.pipelines.keys.held(pipeline, request),
-    settledOffsets: (pipeline: string) => host.pipelines.keys.reachedOffsets(pipeline, 'settled'),
-    finishedOffsets: (pipeline: string) => host.pipelines.keys.reachedOffsets(pipeline, 'finished'),
+    progress: (request: ProgressRequest) => host.pipelines.keys.progressOf(request),
     feeders: (_: null) => host.pipelines.services.feeders().describe(),
     feederReport: (request: FeederRequest) => host.pipelines.services.feeders().report(request),
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
     responds: (_pipeline: string) => true,
-    isFilling: ({ pipeline, isFirst }: { pipeline: string; isFirst: boolean }) =>
-      host.pipelines.maintenance.backfills.added.isFilling(pipeline, isFirst),
+    filledPartitions: ({ pipeline, isFirst }: { pipeline: string; isFirst: boolean }) =>
+      host.pipelines.maintenance.backfills.added.filledPartitions(pipeline, isFirst),
     hasPartitions: (pipeline: string) => host.pipelines.maintenance.backfills.hasPartitions(pipeline),
     isAtRest: (pipeline: string) => host.pipelines.statuses.isAtRest(pipeline),
     closeDue: (request: ClosingRequest) => host.pipelines.maintenance.time.closeOwn(request),
@@ -266,8 +264,8 @@ export class AllProcesses implements OtherProcesses {
     if (problems !== '') throw new Error(`${feature} needs all processes that run pipeline ${pipeline}: ${problems}`);
   }
 
-  async reachedByOthers(pipeline: string, reach: Reach): Promise<readonly Offsets[]> {
-    return await this.gather(reach === 'settled' ? 'settledOffsets' : 'finishedOffsets', pipeline);
+  reachedByOthers(request: ProgressRequest): Promise<readonly Progress[]> {
+    return this.gather('progress', request);
   }
 
   closeInOthers(request: ClosingRequest): ReturnType<OtherProcesses['closeInOthers']> {
@@ -289,11 +287,9 @@ export class AllProcesses implements OtherProcesses {
     );
   }
 
-  /** Resolves once no other process gives an added table its past. */
-  async untilOthersFilled(pipeline: string, signal?: AbortSignal): Promise<void> {
-    const { seams, draining } = this.#host.pipelines.services;
-    for (let isFirst = true; (await this.gather('isFilling', { pipeline, isFirst })).includes(true); isFirst = false)
-      await raceAbort(seams.clock.wait(FILL_LOOK_MS, draining), signal);
+  /** See `AddedTables.filledPartitions`. */
+  filledInOthers(pipeline: string, isFirst: boolean): Promise<readonly (readonly number[])[]> {
+    return this.gather('filledPartitions', { pipeline, isFirst });
   }
 
   async areOthersAtRest(pipeline: string): Promise<boolean> {

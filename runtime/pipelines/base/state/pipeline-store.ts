@@ -154,9 +154,11 @@ export class PipelineStore {
   }
 
   /** @returns why the event cannot be stored, as a string */
-  encode({ event: { partition, stored, delivery }, as, dueMs, rank }: ToStore, seek: number): Encoded | string {
+  encode({ event, as, dueMs, rank }: ToStore, seek: number): Encoded | string {
+    const { partition, stored, delivery } = event;
+    const isBackoff = as !== AS_DELAYED && dueMs !== 0 && !event.isPostponed;
     const keepsId = stored !== null && stored.as !== AS_DELAYED;
-    const head = { as, dueMs, rank, seek: delivery.offset < 0 && !isFiring(delivery) ? ANY_SEEK : seek };
+    const head = { as, dueMs, rank, isBackoff, seek: delivery.offset < 0 && !isFiring(delivery) ? ANY_SEEK : seek };
     this.#nextId = Math.max(this.#nextId, this.mirror.counts.nextId);
     const encoded = this.#encode(keepsId ? stored : { id: this.#nextId++, home: partition }, head, delivery);
     if (typeof encoded === 'string' || stored === null || keepsId || this.kind !== 'durable') return encoded;

@@ -22,9 +22,11 @@ import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { statelessRunsOf } from '../../lifecycle/stateless-runs.ts';
 import type { Sink } from '../../sink/sink.ts';
 import { OperatorRunner } from '../../streams/operators/operator-runner.ts';
+import { coversAll, type Offsets, ownPartitionsOf } from '../keys/catch-up.ts';
 import type { Fill, FillServices, Outcome } from './fill.ts';
 import { recipeIn } from './request.ts';
 
+const LOOK_MS = 100;
 const AFTER_OBSTACLE_MS = 5000;
 /** A try that has failed may have read all events. */
 const AFTER_FAILURES = { delayMs: 10_000, maxDelayMs: 3_600_000 };
@@ -34,6 +36,10 @@ const AFTER_INTERRUPTIONS = { delayMs: 20, maxDelayMs: 2000 };
 interface Watch {
   /** Nothing is due, until it gets other partitions. */
   isSettled: boolean;
+  /** The partitions that the last try has found complete, or has given up on. */
+  checked: readonly number[];
+  /** Counts the changes of its partitions. */
+  assignments: number;
   lacking: readonly LackedPast[];
   marked: Set<string>;
   /** How many `catchUp` calls of other processes wait for it. */
@@ -41,6 +47,11 @@ interface Watch {
   failures: number;
   /** In elapsed time. */
   nextTryMs: number;
+}
+
+interface FillWait {
+  readonly others: ((isFirst: boolean) => Promise<readonly (readonly number[])[]>) | undefined;
+  readonly signal: AbortSignal | undefined;
 }
 
 export class AddedTables {
@@ -64,26 +75,50 @@ export class AddedTables {
     if (nextTryMs <= this.#running.services.seams.clock.elapsedMs()) void this.#try(pipeline);
   }
 
-  /** Resolves once nothing is due in this process, or it cannot run. */
-  async untilFilled(pipeline: string, signal?: AbortSignal): Promise<void> {
-    // A try that is under way may have looked too early, or at an earlier sink.
-    await raceAbort(Promise.resolve(this.#tries.get(pipeline)), signal);
-    if (this.#watchOf(pipeline)?.failures === 0) await raceAbort(this.#try(pipeline), signal);
-  }
-
-  /** For the `catchUp` of another process, which asks again. Its first question tries at once, because an obstacle may have just gone. */
-  isFilling(pipeline: string, isFirst: boolean): boolean {
-    const watch = this.#watchOf(pipeline);
-    if (isFirst && watch?.isSettled === false) {
-      watch.awaited += 1;
-      void this.untilFilled(pipeline).finally(() => (watch.awaited -= 1));
+  /**
+   * Resolves once the stored list of each partition has nothing due, or its backfill cannot run. A process that is idle proves nothing,
+   * because a partition may be on its way to another one.
+   * @param ends  names the partitions
+   * @param others  what `filledPartitions` returns in the other processes
+   */
+  async untilFilled(pipeline: string, ends: Offsets, { others, signal }: FillWait): Promise<void> {
+    const { seams, draining } = this.#running.services;
+    if (this.#watchOf(pipeline) === undefined) return;
+    await raceAbort(this.#tryNow(pipeline), signal);
+    for (let isFirst = true; ; isFirst = false) {
+      const own = this.filledPartitions(pipeline, false);
+      if (coversAll(ends, [own]) || coversAll(ends, [own, ...((await others?.(isFirst)) ?? [])])) return;
+      const halted = this.#running.named(pipeline).intake?.halted;
+      if (halted) throw halted;
+      await raceAbort(seams.clock.wait(LOOK_MS, draining), signal);
     }
-    return (watch?.awaited ?? 0) > 0 || this.#tries.has(pipeline);
   }
 
-  /** False for a pipeline without a stored table. */
-  mayBeDue(pipeline: string): boolean {
-    return this.#watchOf(pipeline) !== undefined;
+  /**
+   * The partitions of this process for which a `catchUp` need not wait.
+   * @param isFirst  makes it try at once, because an obstacle may have just gone
+   */
+  filledPartitions(pipeline: string, isFirst: boolean): readonly number[] {
+    const watch = this.#watchOf(pipeline);
+    // During a rolling deploy, a process may have no table yet.
+    if (watch === undefined) return this.#sinkOf(pipeline)?.isRunning ? this.#partitionsOf(pipeline) : [];
+    if (isFirst && !watch.isSettled) {
+      watch.awaited += 1;
+      void this.#tryNow(pipeline).finally(() => (watch.awaited -= 1));
+    }
+    if (watch.checked.length === 0) this.look(pipeline);
+    return watch.awaited > 0 || this.#tries.has(pipeline) ? [] : watch.checked;
+  }
+
+  async #tryNow(pipeline: string): Promise<void> {
+    // A try that is under way may have looked too early, or at an earlier sink.
+    await this.#tries.get(pipeline);
+    if (this.#watchOf(pipeline)?.failures === 0) await this.#try(pipeline);
+  }
+
+  #partitionsOf(pipeline: string): readonly number[] {
+    const intake = this.#sinkOf(pipeline)?.intake;
+    return intake === undefined ? [] : ownPartitionsOf(intake);
   }
 
   /** Ends the pipeline's own backfill for the time of another one. */
@@ -125,9 +160,19 @@ export class AddedTables {
     if (sink?.isRunning !== true || sink.parts.kept == null || sink.intake.store.kind !== 'durable') return undefined;
     const known = this.#watches.get(sink);
     if (known !== undefined) return known;
-    const watch: Watch = { isSettled: false, lacking: [], marked: new Set(), awaited: 0, failures: 0, nextTryMs: 0 };
+    const watch: Watch = {
+      isSettled: false,
+      checked: [],
+      assignments: 0,
+      lacking: [],
+      marked: new Set(),
+      awaited: 0,
+      failures: 0,
+      nextTryMs: 0,
+    };
     const stop = sink.intake.subscription.onAssigned(() => {
-      Object.assign(watch, { isSettled: false, marked: new Set(), failures: 0, nextTryMs: 0 });
+      Object.assign(watch, { isSettled: false, checked: [], marked: new Set(), failures: 0, nextTryMs: 0 });
+      watch.assignments += 1;
       queueMicrotask(() => this.look(pipeline));
     });
     sink.closing.addEventListener('abort', stop, { once: true });
@@ -147,8 +192,14 @@ export class AddedTables {
     const { services, lock } = this.#running;
     for (let interruptions = 1; !services.draining.aborted && !this.#yielded.has(pipeline); interruptions += 1) {
       const watch = this.#watchOf(pipeline);
-      const outcome = watch && (await this.#fill(pipeline, watch));
-      if (watch === undefined || outcome === undefined) return;
+      if (watch === undefined) return;
+      watch.checked = [];
+      const [partitions, { assignments }] = [this.#partitionsOf(pipeline), watch];
+      const outcome = await this.#fill(pipeline, watch);
+      const isOver =
+        outcome === undefined ? watch.isSettled || this.#sinkOf(pipeline)?.heldBecause != null : 'lacking' in outcome;
+      if (isOver && watch.assignments === assignments) watch.checked = partitions;
+      if (outcome === undefined) return;
       if (outcome.type === 'blocked' || outcome.type === 'failed') return this.#note(pipeline, watch, outcome);
       if (outcome.type === 'done' || this.#yielded.has(pipeline)) continue;
       const { clock } = services.seams;

@@ -1,38 +1,40 @@
-/** Waits until a pipeline has handled the events that its topic has now, except those that are delayed, parked or in a stored backoff. */
+/**
+ * Waits until a pipeline has finished the events that its topic has now. Each process reports the partitions in which it has come so far.
+ *
+ * It waits through retries. It leaves out only what was meant to wait: an event that its sender has delayed, or whose handler has
+ * postponed it with `usesAttempt: false`, and those behind it. It rejects if only a person can help.
+ */
 
+import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
+import type { Progress, ProgressRequest, Reach } from '../../../../core/events/scheduling/progress.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
-import { hasBacklog } from '../../keys/unhandled/stored-backlog.ts';
+import { hasBacklog, parkedKeysOf } from '../../keys/unhandled/stored-backlog.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import type { Sink } from '../../sink/sink.ts';
 
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 /** Another process waits a little longer for a reply, and then asks again. */
 const RELEASE_MS = 2000;
-const OWN_OFFSETS = { settled: settledOffsets, finished: finishedOffsets } satisfies Record<Reach, unknown>;
+const OWN_PROGRESS = { settled: settledProgress, finished: finishedProgress } satisfies Record<Reach, unknown>;
 
 /** An offset for each partition. */
 export type Offsets = Readonly<Record<string, number>>;
 
-/**
- * How far an event must have come.
- *
- * `settled`   it is handled, or it waits in its key's queue. That is enough for a command, which joins the same queue
- * `finished`  it is handled, even if its key is so busy that the queue has moved to the index of waiting events
- */
-export type Reach = 'settled' | 'finished';
+const NO_PROGRESS: Progress = { reached: [], blocked: [] };
 
 export interface CatchUpOptions {
   /** Default `finished`. */
   readonly reach?: Reach;
-  /** What `reachedOffsets` returns in the other processes. */
-  readonly others?: ((pipeline: string, reach: Reach) => Promise<readonly Offsets[]>) | undefined;
+  /** What `progressOf` returns in the other processes. */
+  readonly others?: ((request: ProgressRequest) => Promise<readonly Progress[]>) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** @returns where the partitions ended @throws RangeError if the pipeline is paused before it gets there */
+/** @returns where the partitions ended @throws RangeError if the pipeline is paused or blocked before it gets there */
 export async function catchUp(running: RunningPipelines, pipeline: string, options: CatchUpOptions): Promise<Offsets> {
   const { signal } = options;
   if (running.conversionOf(pipeline) !== undefined) await running.untilConverted(pipeline, signal);
@@ -55,7 +57,7 @@ export async function catchUp(running: RunningPipelines, pipeline: string, optio
   return ends;
 }
 
-/** @throws RangeError if the pipeline is paused before it gets there */
+/** @throws RangeError if the pipeline is paused or blocked before it gets there */
 export async function untilHandled(
   running: RunningPipelines,
   pipeline: string,
@@ -91,7 +93,13 @@ function holdsInFirstPause(running: RunningPipelines, sink: Sink, look: () => Pr
   });
 }
 
-/** @throws RangeError if it is paused or held, and has events left */
+/** Whether the lists together name each partition that has had events. */
+export function coversAll(ends: Offsets, lists: readonly (readonly number[])[]): boolean {
+  const named = new Set(lists.flat());
+  return Object.entries(ends).every(([partition, end]) => end <= 0 || named.has(Number(partition)));
+}
+
+/** @throws RangeError if it is paused or blocked, and has events left */
 async function hasHandled(
   running: RunningPipelines,
   pipeline: string,
@@ -101,10 +109,19 @@ async function hasHandled(
   const { halted, store } = intakeOf(running, pipeline);
   if (halted !== null) throw halted;
   await store.reveal(null);
-  const own = await raceAbort(OWN_OFFSETS[reach](running, pipeline), signal);
-  const reached = [own, ...((await others?.(pipeline, reach)) ?? [])];
-  const isRead = Object.entries(ends).every(([partition, end]) => reached.some((one) => (one[partition] ?? 0) >= end));
-  if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return true;
+  const own = await raceAbort(OWN_PROGRESS[reach](running, pipeline, ends), signal);
+  const all = [own, ...((await others?.({ pipeline, reach, ends })) ?? [])];
+  if (all.some(({ blocked }) => blocked.length > 0))
+    throw new RangeError(
+      `pipeline ${pipeline} is blocked by a parked event: fix its cause, and run threadkeeper events release ${pipeline}`,
+    );
+  if (
+    coversAll(
+      ends,
+      all.map(({ reached }) => reached),
+    )
+  )
+    return true;
   checkNotHeld(running, pipeline);
   if (running.named(pipeline).status().state === 'paused')
     throw new RangeError(`pipeline ${pipeline} is paused, and has events left: resume it first`);
@@ -117,38 +134,64 @@ function checkNotHeld(running: RunningPipelines, pipeline: string): void {
   if (held != null) throw new RangeError(`pipeline ${pipeline} is blocked: ${held}`);
 }
 
-/** For the `catchUp` of another process. They count only once the windows have closed that nothing holds. */
-export async function reachedOffsets(running: RunningPipelines, pipeline: string, reach: Reach): Promise<Offsets> {
-  const offsets = await OWN_OFFSETS[reach](running, pipeline);
-  if (running.named(pipeline).stages.sink?.sink.clocks == null) return offsets;
+/** For the `catchUp` of another process. A partition counts only once the windows have closed that nothing holds. */
+export async function progressOf(running: RunningPipelines, request: ProgressRequest): Promise<Progress> {
+  const { pipeline, reach, ends } = request;
+  const progress = await OWN_PROGRESS[reach](running, pipeline, ends);
+  if (running.named(pipeline).stages.sink?.sink.clocks == null || progress.blocked.length > 0) return progress;
   return await withAnySignal([running.ended.signal], async (signal, end) => {
-    const late = running.services.seams.clock.wait(RELEASE_MS, signal).then(() => ({}));
-    const released = untilReleased(running, pipeline, signal).then(() => offsets);
+    const late = running.services.seams.clock.wait(RELEASE_MS, signal).then(() => NO_PROGRESS);
+    const released = untilReleased(running, pipeline, signal).then(() => progress);
     return await Promise.race([released, late]).finally(() => end(null));
   });
 }
 
-/** A redriven event has no offset, so its partition has reached none until it is handled. */
-async function finishedOffsets(running: RunningPipelines, pipeline: string): Promise<Offsets> {
-  const offsets = Object.entries(await offsetsBeforeIndex(running, pipeline));
-  if (running.named(pipeline).state === 'paused') return Object.fromEntries(offsets);
-  const redriven = intakeOf(running, pipeline).scheduler.unfinished.redrivenPartitions();
-  return Object.fromEntries(offsets.filter(([partition]) => !redriven.has(Number(partition))));
+async function settledProgress(running: RunningPipelines, pipeline: string, ends: Offsets): Promise<Progress> {
+  const settled = partitionsAt(await ownOffsets(running, pipeline, 'unsettled'), ends);
+  const isWaiting = await hasBacklog(intakeOf(running, pipeline), endsOf(settled, ends));
+  return { reached: isWaiting ? [] : settled, blocked: [] };
 }
 
-async function offsetsBeforeIndex(running: RunningPipelines, pipeline: string): Promise<Offsets> {
+/** An event goes from its topic to the scheduler, and from there to the index. Looking in that order misses none. */
+async function finishedProgress(running: RunningPipelines, pipeline: string, ends: Offsets): Promise<Progress> {
   const intake = intakeOf(running, pipeline);
-  if (intake.store.kind !== 'durable') return await settledOffsets(running, pipeline);
+  const { scheduler, subscription, store } = intake;
   // The scheduler gets the stored queues of a partition when that is loaded.
-  await intake.loaded();
-  const settled = Object.entries(await settledOffsets(running, pipeline));
-  const stored = intake.scheduler.unfinished.firstStoredOffsets();
-  const known = settled.filter(([partition]) => !intake.isStarted || intake.partitionOf(Number(partition)) !== null);
-  return Object.fromEntries(known.map(([one, offset]) => [one, Math.min(offset, stored.get(Number(one)) ?? offset)]));
+  if (store.kind === 'durable') await intake.loaded();
+  const settled = partitionsAt(await ownOffsets(running, pipeline, 'unsettled'), ends);
+  const pulled = partitionsAt(await ownOffsets(running, pipeline, 'next'), ends);
+  // What was just pulled is not in the scheduler yet.
+  if (!subscription.isTransactional || pulled.length > settled.length) await takeTurn(running.services.seams.clock);
+
+  const { awaited, blocked, postponed } = scheduler.unfinished.before(ends);
+  // A topic in memory calls an event settled once it is pulled, and an event with a short wait keeps its offset.
+  const passed = new Set(subscription.isTransactional ? settled : []);
+  const isAskedFor = (one: number): boolean =>
+    !subscription.isTransactional || postponed.some(({ partition, hasCredit }) => hasCredit && partition === one);
+  if (intake.arriving === 0) for (const one of pulled.filter(isAskedFor)) passed.add(one);
+  const isLoaded = (one: number): boolean =>
+    store.kind !== 'durable' || !intake.isStarted || intake.partitionOf(one) !== null;
+  const reached = [...passed].filter((one) => isLoaded(one) && !awaited.has(one) && !blocked.has(one));
+
+  const excused = new Set(postponed.map((event) => queueOf(event).key));
+  const ownEnds = endsOf(reached, ends);
+  if (!(await hasBacklog(intake, ownEnds, excused))) return { reached, blocked: [...blocked] };
+  // Behind a parked timer, a key's events may all be in the index.
+  const freeEnds = endsOf(
+    reached.filter((one) => !scheduler.parked.stopped.has(one)),
+    ends,
+  );
+  const parked = parkedKeysOf(intake);
+  const isBlocked = parked.size > 0 && !(await hasBacklog(intake, freeEnds, excused.union(parked)));
+  return { reached: [], blocked: isBlocked ? scheduler.parked.keys().map(({ partition }) => partition) : [...blocked] };
 }
 
-function settledOffsets(running: RunningPipelines, pipeline: string): Promise<Offsets> {
-  return ownOffsets(running, pipeline, 'unsettled');
+function partitionsAt(offsets: Offsets, ends: Offsets): readonly number[] {
+  return Object.entries(offsets).flatMap(([one, offset]) => (offset >= (ends[one] ?? Infinity) ? Number(one) : []));
+}
+
+function endsOf(partitions: readonly number[], ends: Offsets): Offsets {
+  return Object.fromEntries(partitions.map((one) => [one, ends[one] ?? 0]));
 }
 
 /** It also waits for the due results that wait for their target, unless a pause keeps them from it. */
@@ -185,16 +228,19 @@ export async function ownOffsets(
   pipeline: string,
   which: 'end' | 'next' | 'unsettled',
 ): Promise<Offsets> {
-  const { subscription, topic } = intakeOf(running, pipeline);
+  const intake = intakeOf(running, pipeline);
+  const { subscription, topic } = intake;
   if (!subscription.hasOffsets) throw new RangeError(`the propagator of topic ${topic.name} has no offsetsOf`);
-  const all = subscription.hasAssignments
-    ? subscription.assignments().keys()
-    : Array(topic.propagator.partitionCount() ?? 0).keys();
   // A partition may move meanwhile.
   const found = await Promise.allSettled(
-    Array.from(all, async (one) => [one, (await subscription.offsetsOf(one))[which]]),
+    ownPartitionsOf(intake).map(async (one) => [one, (await subscription.offsetsOf(one))[which]]),
   );
   return Object.fromEntries(found.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
+}
+
+export function ownPartitionsOf({ subscription, topic }: Intake): readonly number[] {
+  const all = subscription.hasAssignments ? subscription.assignments() : Array(topic.propagator.partitionCount() ?? 0);
+  return [...all.keys()];
 }
 
 function intakeOf(running: RunningPipelines, pipeline: string): Intake {

@@ -12,6 +12,7 @@ import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../cor
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
+import type { Progress, ProgressRequest } from '../../../../core/events/scheduling/progress.ts';
 import type { QueueCalls } from '../../../../core/events/scheduling/queue-calls.ts';
 import type { RemovalCutoff, RemovalFate } from '../../../../core/events/scheduling/removal.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
@@ -36,7 +37,7 @@ import { followStream, type Whole } from '../../keys/key-streams/follow-stream.t
 import { SortedStates } from '../../keys/sorted-states.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { logsFor, writerOf } from '../../lifecycle/services.ts';
-import { type CatchUpOptions, catchUp, type Offsets, ownOffsets, type Reach, reachedOffsets } from './catch-up.ts';
+import { type CatchUpOptions, catchUp, type Offsets, ownOffsets, progressOf } from './catch-up.ts';
 import { commandRuns } from './command-runs.ts';
 import { type HistoryPage, type HistoryRequest, historyPageOf } from './histories.ts';
 import { ownerOfKey, ownersUnlessOwn } from './key-owners.ts';
@@ -171,9 +172,9 @@ export class KeyOperations {
     await this.#running.untilKept(pipeline, signal);
   }
 
-  /** Up to where this process has come in its partitions. */
-  async reachedOffsets(pipeline: string, reach: Reach): Promise<Offsets> {
-    return await reachedOffsets(this.#running, pipeline, reach);
+  /** How far this process has come in its partitions. */
+  async progressOf(request: ProgressRequest): Promise<Progress> {
+    return await progressOf(this.#running, request);
   }
 
   /** How far this process has read its partitions. */

@@ -2,6 +2,7 @@
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { DueCount } from '../../../../core/events/reprocess/advance.ts';
+import type { Progress, ProgressRequest } from '../../../../core/events/scheduling/progress.ts';
 import type { LetterCounts } from '../../event-path/dead-letters/dead-letters.ts';
 import type { Closing } from '../../streams/operators/time-orders.ts';
 
@@ -46,11 +47,8 @@ export interface OtherProcesses {
   requireOfOthers(pipeline: string, feature: string): Promise<void>;
   /** Whether none of those that respond has a running call of the paused pipeline. */
   areOthersAtRest(pipeline: string): Promise<boolean>;
-  /** Up to where each has settled its partitions. */
-  reachedByOthers(
-    pipeline: string,
-    reach: 'settled' | 'finished',
-  ): Promise<readonly Readonly<Record<string, number>>[]>;
+  /** How far each has come in its partitions. */
+  reachedByOthers(request: ProgressRequest): Promise<readonly Progress[]>;
   closeInOthers(request: ClosingRequest): Promise<readonly Closing[]>;
   dueInOthers(request: DueRequest): Promise<readonly (readonly DueCount[])[]>;
   /** @returns what keeps them from having ended their writes; empty once all have */
