@@ -1,4 +1,4 @@
-/** The part of the plugin `opentelemetry` that runs on a handler's thread: it makes the span of an event or an attempt the active one. */
+/** The part of the plugin `opentelemetry` that runs on a handler's thread: it makes the span and the baggage of an event or an attempt active. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isMainThread } from 'node:worker_threads';
@@ -9,8 +9,16 @@ import type { EnterContext } from 'threadkeeper/plugin';
 type CarriedSpan =
   { readonly span: Api.Span } | (Omit<Api.SpanContext, 'traceState'> & { readonly state: string | undefined });
 
+interface Carried {
+  readonly carried?: CarriedSpan | undefined;
+  readonly baggage?: Record<string, Api.BaggageEntry> | undefined;
+  readonly isStep?: boolean;
+}
+
 export default async function create(): Promise<EnterContext> {
-  const { context, trace, createContextKey, createTraceState, ROOT_CONTEXT } = await import('@opentelemetry/api');
+  const { context, trace, propagation, createContextKey, createTraceState, ROOT_CONTEXT } = await import(
+    '@opentelemetry/api'
+  );
   const probe = ROOT_CONTEXT.setValue(createContextKey('threadkeeper probe'), true);
   // The SDK of the main thread is not on pool threads, and without a manager no context is ever active.
   if (!isMainThread && context.with(probe, () => context.active()) !== probe)
@@ -22,9 +30,12 @@ export default async function create(): Promise<EnterContext> {
     return trace.setSpanContext(base, state ? { ...ids, traceState: createTraceState(state) } : ids);
   };
   return (value, call) => {
-    const { carried, isStep } = (value ?? {}) as { carried?: CarriedSpan | undefined; isStep?: boolean };
+    const { carried, baggage, isStep } = (value ?? {}) as Carried;
     // A step keeps what `run` has set around it, such as baggage. Other calls must not inherit from the call before them.
-    return context.with(contextOf(carried, isStep ? context.active() : ROOT_CONTEXT), call);
+    const base = isStep ? context.active() : ROOT_CONTEXT;
+    const keepsBaggage = baggage === undefined || propagation.getBaggage(base) !== undefined;
+    const withBaggage = keepsBaggage ? base : propagation.setBaggage(base, propagation.createBaggage(baggage));
+    return context.with(contextOf(carried, withBaggage), call);
   };
 }
 

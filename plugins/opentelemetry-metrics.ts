@@ -16,6 +16,7 @@ const BOOKKEEPING = /^threadkeeper\.(timer|task|set|run\.\w+)$/;
 export class Metrics {
   readonly #sent: Api.Counter;
   readonly #consumed: Api.Counter;
+  readonly #sendDuration: Api.Histogram;
   readonly #duration: Api.Histogram;
   readonly #attemptDuration: Api.Histogram;
   /** By name, since their first events. A job that was stored before a restart may make an attempt earlier. */
@@ -29,6 +30,11 @@ export class Metrics {
     this.#consumed = meter.createCounter('messaging.client.consumed.messages', {
       unit: '{message}',
       description: 'Events that were handled or given up',
+    });
+    this.#sendDuration = meter.createHistogram('messaging.client.operation.duration', {
+      unit: 's',
+      description: 'Time until the topic has stored the events of a generator or a program',
+      advice: { explicitBucketBoundaries: BUCKETS },
     });
     this.#duration = meter.createHistogram('messaging.process.duration', {
       unit: 's',
@@ -44,7 +50,12 @@ export class Metrics {
 
   onSent(events: readonly CloudEvent[], topic: string): void {
     const messages = events.filter(({ type }) => !BOOKKEEPING.test(type));
-    this.#sent.add(messages.length, attributesOf('publish', 'send', topic));
+    this.#sent.add(messages.length, attributesOf('send', topic));
+  }
+
+  onStored(topic: string, ms: number, failure?: { readonly error: unknown }): void {
+    const attributes = { ...attributesOf('send', topic), ...(failure && { 'error.type': errorTypeOf(failure.error) }) };
+    this.#sendDuration.record(ms / 1000, attributes);
   }
 
   onHandling(info: BatchInfo): void {
@@ -64,9 +75,8 @@ export class Metrics {
     if (attempt.ofStep === 'throw') return;
     this.#attemptDuration.record(ms / 1000, labelsOf(attempt));
     if (kind !== 'job' && kind !== 'step') return;
-    const name = isError(error) ? error.name : '_OTHER';
     const hasFailed = outcome === 'retry' || outcome === 'failed';
-    this.#duration.record(ms / 1000, this.#processAttributes(pipeline, hasFailed ? name : undefined));
+    this.#duration.record(ms / 1000, this.#processAttributes(pipeline, hasFailed ? errorTypeOf(error) : undefined));
   }
 
   onRunEnded(pipeline: string, status: string): void {
@@ -75,22 +85,27 @@ export class Metrics {
 
   #processAttributes(pipeline: string, errorType: string | undefined): Api.Attributes {
     return {
-      ...attributesOf('process', 'process', this.#pipelines.get(pipeline)?.topic),
+      ...attributesOf('process', this.#pipelines.get(pipeline)?.topic),
       'messaging.consumer.group.name': pipeline,
       ...(errorType !== undefined && { 'error.type': errorType }),
     };
   }
 }
 
+function errorTypeOf(error: unknown): string {
+  return isError(error) ? error.name : '_OTHER';
+}
+
 export function labelsOf({ pipeline, kind, outcome }: EndedAttempt): Api.Attributes {
   return { 'threadkeeper.pipeline': pipeline, 'threadkeeper.kind': kind, 'threadkeeper.outcome': outcome };
 }
 
-export function attributesOf(name: string, type: string, topic: string | undefined): Api.Attributes {
+/** The operation's name also begins the name of its span. */
+export function attributesOf(operation: 'send' | 'process', topic: string | undefined): Api.Attributes {
   return {
     'messaging.system': 'threadkeeper',
-    'messaging.operation.name': name,
-    'messaging.operation.type': type,
+    'messaging.operation.name': operation,
+    'messaging.operation.type': operation,
     ...(topic !== undefined && { 'messaging.destination.name': topic }),
   };
 }

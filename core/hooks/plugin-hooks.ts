@@ -103,6 +103,8 @@ export interface PluginHooks {
   readonly attemptContext: Tap<[], AttemptContext>;
   /** @internal Called after the commit that ends a job or a run, while attempts are watched. */
   readonly runEnded: Tap<[pipeline: string, status: string], void>;
+  /** @internal Called when a generator, `publish` or `request` begins to store events. The promise has the outcome. */
+  readonly storing: Tap<[topic: string, stored: Promise<unknown>], void>;
 }
 
 /** Lets a plugin run each call of a handler in a context, such as a trace. */
@@ -275,6 +277,7 @@ export class HookTable {
   readonly attempting = new SyncHook<[AttemptInfo, CloudEvent]>(['attempt', 'event']);
   readonly attempted = new SyncHook<[EndedAttempt, CloudEvent]>(['attempt', 'event']);
   readonly runEnded = new SyncHook<[string, string]>(['pipeline', 'status']);
+  readonly storing = new SyncHook<[string, Promise<unknown>]>(['topic', 'stored']);
   /** Null unless the process serves metrics. */
   meter: AttemptMeter | null = null;
   #hasAttemptContext = false;
@@ -389,6 +392,7 @@ export class HookTable {
       attempting: observer('attempting', (fn) => this.attempting.tap(plugin, fn)),
       attempted: observer('attempted', (fn) => this.attempted.tap(plugin, fn)),
       runEnded: observer('runEnded', (fn) => this.runEnded.tap(plugin, fn)),
+      storing: observer('storing', (fn) => this.storing.tap(plugin, fn)),
       attemptContext: this.#valueTap(plugin, 'attemptContext', (fn) => {
         life.attemptContext = fn;
         this.#hasAttemptContext = true;

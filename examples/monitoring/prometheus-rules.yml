@@ -121,7 +121,7 @@ groups:
           description: See the causes with `npx threadkeeper events runs list {{ $labels.pipeline }} --status held --stack`.
 
       - alert: ThreadkeeperDeadLetters
-        expr: increase(threadkeeper_pipeline_dead_letters[15m]) > 0
+        expr: increase(threadkeeper_pipeline_dead_letters_total[15m]) > 0
         labels:
           severity: warning
         annotations:

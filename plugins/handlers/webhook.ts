@@ -14,7 +14,7 @@
  * Retries respect the response's `retry-after`. After `breakerFailures` consecutive failures, a circuit breaker opens: nothing is sent
  * for `breakerMs`, and then one request is let through. Events wait without using up attempts. Delivery is at least once: if a response
  * is lost, the event is sent again with the same `source` and `id`. So is a redriven dead letter, unless you have edited it. An event's
- * trace context is sent in the `traceparent` and `tracestate` headers.
+ * trace context is sent in the headers `traceparent`, `tracestate` and `baggage`.
  */
 
 import { type ClientRequest, request as requestHttp } from 'node:http';

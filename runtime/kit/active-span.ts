@@ -1,5 +1,5 @@
 /**
- * Reads and sets OpenTelemetry's active span.
+ * Reads and sets OpenTelemetry's active span, and reads its baggage.
  *
  * All copies of `@opentelemetry/api` 1.x share their state through these two symbols. So we need not import it, and a process without
  * an SDK pays one lookup.
@@ -36,6 +36,14 @@ export function activeSpan(): SpanIds | undefined {
   if (span === undefined) return undefined;
   const { traceId, spanId, traceFlags, traceState } = span.spanContext();
   return { traceId, spanId, traceFlags, tracestate: traceState?.serialize() };
+}
+
+/** The active baggage, as the SDK's propagator would send it. Undefined if there is none, or it is not propagated. */
+export function activeBaggage(): string | undefined {
+  const [context, headers] = [contextManager()?.active(), new Map<string, string>()];
+  const setter = { set: (_: unknown, name: string, value: string) => headers.set(name, value) };
+  if (context !== undefined) Reflect.get(globalThis, API).propagation?.inject(context, {}, setter);
+  return headers.get('baggage');
 }
 
 /** Makes the span of another thread the active one during a call. The call can read its ids, and cannot change it. */

@@ -34,11 +34,12 @@ const PRINT_REPORTS = `defaultIntegrations: false, transport: () => ({
     return {};
   },
 }),`;
-const ACTIVE = 'active: trace.getActiveSpan()?.spanContext().spanId';
+const ACTIVE = `active: trace.getActiveSpan()?.spanContext().spanId, role: propagation.getActiveBaggage()?.getEntry('role')?.value`;
+const WITH_BAGGAGE = `propagation.setBaggage(context.active(), propagation.createBaggage({ role: { value: 'the ' + process.env.ROLE } }))`;
 /** Added to the server: a consumer that fails, with a group and a topic for each process. */
 const CONSUMER = `
 const name = 'clicks-' + process.env.ROLE;
-await trace.getTracer('shop').startActiveSpan(name, (span) => app.publish(name, { type: 'click' }).then(() => span.end()));
+await trace.getTracer('shop').startActiveSpan(name, {}, ${WITH_BAGGAGE}, (span) => app.publish(name, { type: 'click' }).then(() => span.end()));
 app.consume(name, { group: name, from: 'start' }, function countClick() {
   console.log(JSON.stringify({ msg: name, ${ACTIVE} }));
   throw new TypeError('no counter');
@@ -92,7 +93,9 @@ async function install(): Promise<void> {
   edit('telemetry.mjs', 'new NodeSDK({', `$& ${PRINT_SPANS}`);
   edit('sentry.mjs', 'Sentry.init({', `$& ${PRINT_REPORTS}`);
   edit('server.mjs', 'await app.start();', `$& ${CONSUMER}`);
-  edit('work.mjs', 'import', "import { trace } from '@opentelemetry/api';\nimport");
+  edit('server.mjs', 'import { trace', 'import { context, propagation, trace');
+  edit('server.mjs', "startActiveSpan('POST /signup',", `$& {}, ${WITH_BAGGAGE},`);
+  edit('work.mjs', 'import', "import { propagation, trace } from '@opentelemetry/api';\nimport");
   edit('work.mjs', 'log.info({ to', `$&, ${ACTIVE}`);
   edit('work.mjs', "log.info('created'", `$&, { ${ACTIVE} }`);
 }
@@ -145,35 +148,40 @@ t.after(async () => {
 });
 
 for (const [at, role] of ROLES.entries()) {
-  t(`each request to the ${role} is one trace, with two red spans that have the user's stack`, async () => {
-    await serve(role, webPorts[at]);
-    const addresses = ['ada', 'bob', 'eve'].map((name) => `${name}@${role}`);
-    assert.equal(await Promise.all(addresses.map((to) => signUp(webPorts[at], to))), Array(3).fill('welcome'));
-    signups += addresses.length;
-    const logged = () => lines.filter(({ msg }) => msg === 'sent' || msg === 'created');
-    await eventually(
-      () =>
-        spans('POST /signup').length === signups &&
-        spans('job mail').length === 3 * signups &&
-        logged().length === 2 * signups,
-    );
-
-    for (const { traceId } of spans('POST /signup').slice(-addresses.length)) {
-      const inTrace = (name: string) => spans(name).filter((span) => span.traceId === traceId);
-      const attempts = inTrace('job mail');
-      assert.equal(
-        attempts.map(({ status }) => status),
-        [RED, RED, 0],
+  t(
+    `each request to the ${role} is one trace with its baggage, and two red spans that have the user's stack`,
+    async () => {
+      await serve(role, webPorts[at]);
+      const addresses = ['ada', 'bob', 'eve'].map((name) => `${name}@${role}`);
+      assert.equal(await Promise.all(addresses.map((to) => signUp(webPorts[at], to))), Array(3).fill('welcome'));
+      signups += addresses.length;
+      const logged = () => lines.filter(({ msg }) => msg === 'sent' || msg === 'created');
+      await eventually(
+        () =>
+          spans('POST /signup').length === signups &&
+          spans('job mail').length === 3 * signups &&
+          logged().length === 2 * signups,
       );
-      for (const { stack } of attempts.slice(0, 2))
-        assert.match(stack, /^RangeError: the mail server is busy\n +at deliver .*work\.mjs/);
-      const lineIn = (span?: Span) => logged().find(({ active }) => span !== undefined && active === span.spanId) ?? {};
-      const { msg, to, pipeline, attempt } = lineIn(attempts[2]);
-      assert.equal([msg, addresses.includes(String(to)), pipeline, attempt], ['sent', true, 'mail', 3]);
-      assert.is(lineIn(inTrace('create account')[0]).msg, 'created');
-    }
-    assert.equal(reports('mail'), []);
-  });
+
+      for (const { traceId } of spans('POST /signup').slice(-addresses.length)) {
+        const inTrace = (name: string) => spans(name).filter((span) => span.traceId === traceId);
+        const attempts = inTrace('job mail');
+        assert.equal(
+          attempts.map(({ status }) => status),
+          [RED, RED, 0],
+        );
+        for (const { stack } of attempts.slice(0, 2))
+          assert.match(stack, /^RangeError: the mail server is busy\n +at deliver .*work\.mjs/);
+        const lineIn = (span?: Span) =>
+          logged().find(({ active }) => span !== undefined && active === span.spanId) ?? {};
+        const { msg, to, pipeline, attempt } = lineIn(attempts[2]);
+        assert.equal([msg, addresses.includes(String(to)), pipeline, attempt], ['sent', true, 'mail', 3]);
+        assert.is(lineIn(inTrace('create account')[0]).msg, 'created');
+        for (const span of [inTrace('create account')[0], attempts[2]]) assert.is(lineIn(span).role, `the ${role}`);
+      }
+      assert.equal(reports('mail'), []);
+    },
+  );
 
   t(`a consumer in the ${role} continues its event's trace, and reports its error`, async () => {
     const name = `clicks-${role}`;
@@ -181,6 +189,7 @@ for (const [at, role] of ROLES.entries()) {
     assert.equal(reports(name).map(summaryOf), [['TypeError', 'no counter', 'countClick']]);
     const found = spans(`consume ${name}`).map(({ status, traceId, spanId }) => [status, traceId, spanId]);
     assert.equal(found, [[RED, spans(name)[0]?.traceId, lines.find(({ msg }) => msg === name)?.active]]);
+    assert.is(lines.find(({ msg }) => msg === name)?.role, `the ${role}`);
   });
 }
 
@@ -218,7 +227,7 @@ t('the counters equal what this test has sent, and promtool accepts them', async
     'signup failed': 1,
   });
   // ZooKeeper's names, which we keep, are older than the rules of promtool.
-  const ours = text.match(/^(# \w+ )?threadkeeper_(attempt|runs_).*\n/gm)?.join('');
+  const ours = text.match(/^(# \w+ )?threadkeeper_.*\n/gm)?.join('');
   const { status, stderr } = promtool(['check', 'metrics'], ours);
   assert.equal([status, stderr], [0, '']);
 });

@@ -13,7 +13,7 @@ import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 const DEAD_LETTER_TYPE = 'threadkeeper.deadletter';
 
 /** Attributes copied from the event. */
-const CARRIED = ['partitionkey', 'traceparent', 'tracestate', 'subject'] as const;
+const CARRIED = ['partitionkey', 'traceparent', 'tracestate', 'baggage', 'subject'] as const;
 
 export function deadLetterEvent(letter: DeadLetter): EventInit {
   const { pipeline, topic, partition, offset, event, attempts, time, cause } = letter;

@@ -5,6 +5,7 @@ import { messageOf } from '../../kit/errors.ts';
 import { unknownKey } from '../../kit/fields.ts';
 import type { EmittedEvent } from '../contracts.ts';
 import { isRecord } from '../envelope/envelope.ts';
+import { withTraceOf } from '../envelope/trace-context.ts';
 import { RefusedError } from '../results/failure.ts';
 import { parseEmitted } from '../results/handler-result.ts';
 import type { Lineage } from '../tasks/lineage.ts';
@@ -17,7 +18,7 @@ const NAMES = ['topic', 'event', 'pipeline', 'idFrom', 'staysOpen', 'repeat'];
 export function parseRequest(
   at: string,
   request: unknown,
-  { traceparent, tracestate, priority }: Lineage,
+  lineage: Lineage,
 ): {
   readonly emitted: EmittedEvent;
   readonly pipeline: string | undefined;
@@ -38,8 +39,8 @@ export function parseRequest(
     const emitted = clone(parseEmitted(request, at));
     const { length } = String(emitted.event.partitionkey);
     if (length > KEY_MAX) throw new RangeError(`${at}.event: its key has ${length} characters, more than ${KEY_MAX}`);
-    if (traceparent !== undefined && emitted.event.traceparent === undefined)
-      Object.assign(emitted.event, { traceparent }, tracestate && { tracestate });
+    Object.assign(emitted.event, withTraceOf(lineage, emitted.event));
+    const { priority } = lineage;
     if (priority !== undefined && emitted.event.priority === undefined)
       Object.assign(emitted.event, { priority: Number(priority) });
     return { emitted, pipeline, staysOpen, repeat };

@@ -7,7 +7,7 @@
  *
  * [Events over HTTP](generators.md#receive-events-over-http) is the guide. A CloudEvent sent as `application/json` becomes the data of a new event. JSON is decoded with
  * the charset in its content type, or else as UTF-8. A byte order mark overrides both. Bodies may be gzipped. The CloudEvents validation handshake (OPTIONS) is
- * supported. The `traceparent` and `tracestate` headers are copied to events that lack them.
+ * supported. The headers `traceparent`, `tracestate` and `baggage` are copied to events without a trace.
  *
  * | status | meaning |
  * |---|---|

@@ -57,6 +57,7 @@ function nextTraceOf(event: CloudEvent, roundId: string | undefined): ReturnType
   const traceId = digits.slice(0, 32);
   const spanId = digits.slice(32);
   return {
+    ...old,
     traceparent: `00-${traceId}-${spanId}-${flags}`,
     tracestate: `threadkeeper=${spanId}-${oldTraceId}-${oldSpanId}`,
   };

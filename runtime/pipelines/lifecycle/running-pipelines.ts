@@ -380,7 +380,9 @@ export class RunningPipelines {
     this.publishing += counted;
     topic.hasPublishers = true;
     try {
-      await (this.#joined.add(topic, events) ?? this.#publishAlone(topic, events));
+      const stored = this.#joined.add(topic, events) ?? this.#publishAlone(topic, events);
+      this.services.hooks.storing.call(topic.name, stored);
+      await stored;
       // After a slow write, all calls of a bulk add are stored at the same moment (E374).
       if (counted > 0 && this.publishing > CALLERS_AT_ONCE) await this.#responses.take(this.services.seams.clock);
     } finally {

@@ -8,6 +8,7 @@ import {
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics';
 import { InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
+import { testTopology } from 'threadkeeper/testing';
 import {
   defineGenerator,
   defineHandler,
@@ -15,6 +16,7 @@ import {
   NonRetryableError,
   type Plugin,
 } from '../../../core/hooks/index.ts';
+import opentelemetry from '../../../plugins/opentelemetry.ts';
 import { contextManager } from '../../../plugins/opentelemetry-context.ts';
 import { defineJob, defineWorkflow, retryRun, runsOf } from '../../../plugins/workflow/index.ts';
 import type { Log } from '../../../runtime/kit/logger.ts';
@@ -93,6 +95,8 @@ telemetry('one trace leads from the sender over all topics to the last effect', 
     ['process out', origin?.spanId],
   ]);
   for (const span of processed) assert.is(span.spanContext().traceId, SENDER.split('-')[1]);
+  for (const { name, attributes } of spans.getFinishedSpans())
+    assert.is(name, `${attributes['messaging.operation.name']} ${attributes['messaging.destination.name']}`);
 });
 
 telemetry('each failed attempt is a span with its error', async () => {
@@ -128,6 +132,7 @@ telemetry('metrics count what was sent, handled and given up', async () => {
     'messaging.client.consumed.messages in  1',
     'messaging.client.consumed.messages in dead_letter 1',
     'messaging.client.consumed.messages out  1',
+    'messaging.client.operation.duration in  2',
     'messaging.client.sent.messages in  2',
     'messaging.process.duration in  1',
     'messaging.process.duration in dead_letter 1',
@@ -179,7 +184,7 @@ for (const threads of [0, 1]) {
       const runtime = await start({
         config: {
           ensemble: { replicas: 1, clientPort: 0, dataDir: folder.path, forceSync: false },
-          plugins: ['threadkeeper/opentelemetry'],
+          plugins: [['threadkeeper/opentelemetry', { keys: true }]],
           propagator: 'log',
           pipelines: unchecked([SPAN_STEPS, { name: 'spans', threads }]),
         },
@@ -306,6 +311,7 @@ for (const use of [
       [
         `messaging.client.consumed.messages ${name}  7`,
         `messaging.client.consumed.messages ${name} failed 2`,
+        `messaging.client.operation.duration ${name}  10`,
         `messaging.client.sent.messages ${name}  9`,
         `messaging.process.duration ${name}  7`,
         `messaging.process.duration ${name} RangeError 2`,
@@ -331,6 +337,35 @@ telemetry("a logger gets the line of a job on a thread inside that job's span", 
   const [, secondAttempt] = spans.getFinishedSpans().filter(({ name }) => name === 'job mail');
   assert.ok(secondAttempt);
   assert.equal(seen, [idsOf(secondAttempt)]);
+});
+
+telemetry('by default, no span of a handler, a timer, a job or a workflow has its key', async () => {
+  const partitionkey = 'ada@example.com';
+  const reminder = defineHandler({
+    name: 'reminder',
+    state: true,
+    create: () => ({
+      handle: () => ({ state: 1, timers: { remind: { afterMs: 1 } } }),
+      onTimer: () => ({ state: null }),
+    }),
+  });
+  const signup = defineWorkflow({ name: 'signup', run: (_, { step }) => step('greet', () => 1) });
+  const topology = await testTopology({ handlers: [reminder, mail, signup], plugins: [opentelemetry] });
+  try {
+    await topology.publish('reminder', { type: 'signup', partitionkey });
+    await runsOf(topology, mail).start(null, { key: partitionkey });
+    await runsOf(topology, signup).start(null, { key: partitionkey });
+    await topology.advance(1000);
+  } finally {
+    await topology.close();
+  }
+  const exported = spans.getFinishedSpans().map(({ name, attributes, events }) => ({ name, attributes, events }));
+  for (const name of ['process reminder', 'job mail', 'greet'])
+    assert.ok(
+      exported.some((span) => span.name === name),
+      name,
+    );
+  assert.not.match(JSON.stringify(exported), /ada(@|%40)example/);
 });
 
 function startWith(name: string, handler: { use: string | Plugin; threads: number }, log: Log = () => {}) {

@@ -12,6 +12,7 @@ import type { Summary } from '../../../../core/ensemble/server/summary.ts';
 import { bySubject, finding, type JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import { incidentsOf } from '../../../../core/kit/findings/incidents.ts';
 import { readVersion } from '../../../kit/package-version.ts';
+import type { LoopDelays } from '../loop-delays.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
 import { type ReplicaView, serverState } from '../replica-view.ts';
 import {
@@ -193,18 +194,27 @@ function* storageFamilies({ meters, storageProblem }: ReplicaView): Generator<Fa
   yield gauge('threadkeeper_storage_writable', 'Whether the disk accepts writes', storageProblem === null ? 1 : 0);
 }
 
+function delayFamily(delays: LoopDelays): Family {
+  const quantiles = delays.read(QUANTILES).map((delayMs, index) => ({
+    labels: { quantile: String(QUANTILES[index]) },
+    value: delayMs / MS_PER_SECOND,
+  }));
+  const { count, sumMs } = delays.totals();
+  return {
+    name: 'threadkeeper_event_loop_delay_seconds',
+    help: 'Delay of the event loop in the replica’s thread. The quantiles are those of the last minute',
+    type: 'summary',
+    samples: [...quantiles, { suffix: '_sum', value: sumMs / MS_PER_SECOND }, { suffix: '_count', value: count }],
+  };
+}
+
 function* threadFamilies({ loop }: ReplicaView): Generator<Family, void, undefined> {
   const { active, idle } = loop.utilization();
   yield counter('threadkeeper_thread_seconds_total', 'Time that the replica’s thread was active or idle', [
     { labels: { state: 'active' }, value: active / MS_PER_SECOND },
     { labels: { state: 'idle' }, value: idle / MS_PER_SECOND },
   ]);
-  const delays = loop.delays?.read(QUANTILES).map((delayMs, index) => ({
-    labels: { quantile: String(QUANTILES[index]) },
-    value: delayMs / MS_PER_SECOND,
-  }));
-  const help = 'Delay of the event loop in the replica’s thread, in the last minute';
-  yield gauge('threadkeeper_event_loop_delay_seconds', help, delays ?? []);
+  if (loop.delays !== null) yield delayFamily(loop.delays);
   const heap = getHeapStatistics();
   yield gauge('threadkeeper_heap_used_bytes', 'Used JavaScript heap of the replica’s thread', heap.used_heap_size);
   yield gauge('threadkeeper_heap_limit_bytes', 'Largest JavaScript heap of the replica’s thread', heap.heap_size_limit);
@@ -312,7 +322,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   ],
   ['counter', 'pipeline_calls_total', 'Calls of the handler that have ended', ({ calls }) => calls],
   ['counter', 'pipeline_call_seconds_total', 'Duration of these calls', ({ callsMs }) => callsMs / MS_PER_SECOND],
-  ['counter', 'pipeline_dead_letters', 'Events given up, with a dead letter', ({ deadLetters }) => deadLetters],
+  ['counter', 'pipeline_dead_letters_total', 'Events given up, with a dead letter', ({ deadLetters }) => deadLetters],
 ];
 
 const STEPS: Table<StepReport> = [
