@@ -112,7 +112,7 @@ for (const priorities of [false, true])
       const { retrying, stored } = await first.statusOf('totals');
       return retrying === 2 && stored === 2;
     });
-    await first.close();
+    await first.stop();
 
     const second = await start({ config: unchecked(config), log });
     cleanups.push(() => second.close());
@@ -142,6 +142,8 @@ t('a timeout and a signal end the wait, also from another process, and wrong opt
     await assert.rejects(app.catchUp('totals', unchecked({ timeout: 5 })), /no option "timeout"/);
     await assert.rejects(app.catchUp('totals', { timeoutMs: -1 }), /expected a timeoutMs above 0/);
   }
+  // The stop would wait for an event in memory.
+  await runtime.cancel('totals', { key: 'ada' });
 });
 
 t.run();
