@@ -5,7 +5,7 @@
 
 import { createRequire } from 'node:module';
 
-const UNICODE = /^utf-(8|16le|16be)$/i;
+const UNICODE = /^utf(-?8|-16le|-16be)$/i;
 
 let library: typeof import('@exodus/bytes/encoding.js') | undefined;
 

@@ -227,7 +227,7 @@ class DirectoryBell {
   /** Resolves once the watch is set. */
   static async at(names: FollowedNames): Promise<DirectoryBell> {
     const { directory } = names;
-    // Each file that is not ignored takes one of the system's watches.
+    // Chokidar tracks each file that is not ignored, and each change of one would start a scan.
     const ignored = (path: string): boolean => {
       const isInside = resolve(path) !== directory && resolve(path, '..') === directory;
       return isInside && !isLogOrBackup(names, basename(path));

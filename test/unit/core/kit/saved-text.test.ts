@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module';
 import { asUtf8 } from '../../../../core/hooks/text-stream.ts';
 import { decodeText, isEncoding } from '../../../../core/kit/saved-text.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -28,6 +29,14 @@ async function read(chunks: readonly Uint8Array[], encoding?: string): Promise<s
     parts.push(part);
   return Buffer.concat(parts).toString();
 }
+
+saved('only a legacy encoding loads the library of decoders', () => {
+  const isLoaded = () => Object.keys(createRequire(import.meta.url).cache).some((path) => path.includes('@exodus'));
+  for (const bytes of Object.values(encoded(TEXT))) decodeText(bytes, 'UTF-8');
+  assert.not(isLoaded());
+  decodeText(Buffer.from('a'), 'latin1');
+  assert.ok(isLoaded());
+});
 
 saved('text is the same however it was saved, whole or in any two pieces', async () => {
   for (const text of [TEXT, '1', '']) {

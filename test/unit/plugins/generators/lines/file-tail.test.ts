@@ -55,6 +55,24 @@ generator('follows a file from its end, also when it is renamed or emptied', asy
   await tailing.stop();
 });
 
+generator('notices new lines and a rotation without polling', async () => {
+  const path = place();
+  const file = join(path, 'app.log');
+  writeFileSync(file, 'one\n');
+  const tailing = await follow(path, { path: 'app.log', from: 'start', pollMs: 3_600_000 });
+  try {
+    await tailing.until(1);
+    appendFileSync(file, 'two\n');
+    await tailing.until(2);
+    renameSync(file, join(path, 'app.log.1'));
+    writeFileSync(file, 'three\n');
+    await tailing.until(3);
+    assert.equal(tailing.lines, ['one', 'two', 'three']);
+  } finally {
+    await tailing.stop();
+  }
+});
+
 generator('neither watches nor polls the files beside the one that it follows', async () => {
   const [path, neighbours] = [place(), 300];
   for (let index = 0; index < neighbours; index += 1) writeFileSync(join(path, `${index}.txt`), '');
@@ -65,7 +83,7 @@ generator('neither watches nor polls the files beside the one that it follows', 
   const tailing = await follow(path, { path: 'app.log', from: 'start' });
   try {
     await tailing.until(1);
-    assert.is(countOf('FSEVENTWRAP'), 2, 'the file and its directory');
+    assert.is(countOf('FSEVENTWRAP'), 1, 'only its directory');
     await tailing.untilWaiting();
     resources.length = 0;
     await tailing.untilWaiting();
