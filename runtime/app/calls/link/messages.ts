@@ -22,7 +22,7 @@ export const NO_WORKER = { ...STARTING, hasNoWorker: true } as const;
 
 /** A guest sends its protocol's number in this header. Raise it with the data format, and when a call changes. */
 export const JOIN_HEADER = 'threadkeeper-join';
-export const JOIN_PROTOCOL = '3';
+export const JOIN_PROTOCOL = '4';
 /** A joined process names itself in this header, so that an owner knows its own calls. Process ids repeat across containers. */
 export const CALLER_HEADER = 'threadkeeper-caller';
 /** Its value for a request that `app.page` passes on. */
