@@ -140,6 +140,8 @@ export interface Znode extends ZnodeValue {
   readonly acl: readonly Acl[] | null;
   /** Why a reader's schema has refused this value. */
   readonly problem?: string;
+  /** Of a past moment: it has been deleted since, so it comes without its data. */
+  readonly isDeleted?: true;
 }
 
 export interface Children {

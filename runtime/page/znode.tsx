@@ -60,6 +60,7 @@ function Data({ znode, isPast, onChanged }: { znode: Znode; isPast: boolean; onC
       Download {bytesText(stat.dataLength)}
     </a>
   );
+  if (znode.isDeleted) return <p class="quiet">This znode has been deleted since, so its data is not shown.</p>;
   if (edited !== null) return <DataEditor znode={edited} onClose={onClose} />;
   return (
     <>

@@ -43,7 +43,7 @@ t('data, children and existence are read as they were, by zxid and by time, from
   const created = await client.create2(`${root}/a`, 'one');
   const second = await client.setData(`${root}/a`, 'two');
   await client.create(`${root}/b`);
-  await client.delete(`${root}/a`);
+  await client.setData(`${root}/a`, 'three');
   for (const replica of [1, 2, 3]) {
     const reader = ensemble.client({ replica });
     await reader.sync('/');
@@ -156,13 +156,28 @@ t(
     for (const [path, zxid, data] of [
       ['closed-later', open.czxid, 'public'],
       ['opened-later', secret.czxid, 'secret'],
-      ['gone', gone.czxid, 'secret'],
     ] as const) {
       assert.is(text((await owner.at(zxid).getData(`${root}/${path}`)).data), data);
     }
+    assert.equal(await owner.at(gone.czxid).exists(`${root}/gone`), gone);
     await owner.close();
   },
 );
+
+t('the data of a deleted znode is shown to nobody, also after its path is created again', async () => {
+  const path = `${root}/secret`;
+  const { stat } = await client.create2(path, 'first');
+  const { mzxid } = await client.setData(path, 'second');
+  const codes = () => Promise.all([stat.czxid, mzxid].map((zxid) => codeOf(client.at(zxid).getData(path))));
+  await client.delete(path);
+  assert.equal(await codes(), ['NO_NODE', 'NO_NODE']);
+  const again = await client.create2(path, 'third');
+  await client.setData(path, 'fourth');
+  assert.equal(await codes(), ['NO_NODE', 'NO_NODE']);
+  await assert.rejects(client.at(mzxid).getData(path), /has been deleted since/);
+  assert.equal(await client.at(stat.czxid).exists(path), stat);
+  assert.is(text((await client.at(again.stat.czxid).getData(path)).data), 'third');
+});
 
 t('below a chroot paths are those of the client', async () => {
   const below = ensemble.client({ chroot: root });

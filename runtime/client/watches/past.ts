@@ -68,7 +68,8 @@ export class PastHandle extends SessionHandle implements Past {
   /**
    * Returns a view of the znodes at an earlier zxid or time (`When`). The connected replica reads its files without
    * delaying other requests, back to its oldest snapshot (`autopurgeSnapRetainCount`). You need read permission on a
-   * znode both now and at that time. Reads can fail with:
+   * znode both now and at that time. Of a znode that has been deleted since, you get the Stat and the children, but
+   * `getData` fails with NO_NODE. Reads can also fail with:
    * - CompactedError (COMPACTED) if the time is before the oldest snapshot. The error has the oldest zxid and time.
    * - EnsembleError BAD_ARGUMENTS for a future zxid, NO_NODE, NO_AUTH or CONNECTION_LOSS.
    * - THROTTLED_OP if the replica is already serving 64 history requests.

@@ -6,6 +6,8 @@
  * A znode's ACL also protects its past (D47): READ is required under the ACL of that time and, if the path has a znode
  * now, under the current one. So neither restricting a znode nor opening it reveals its past.
  *
+ * Deleting a znode is the way to remove a secret. So nobody gets its earlier data, not even after the path is created again.
+ *
  * Bound: `QUESTIONS_MAX` questions at a time per replica; more are refused with THROTTLED_OP.
  */
 
@@ -24,6 +26,7 @@ import { type Acl, Permission } from '../../jute/acl.ts';
 import { ExtensionXid } from '../../jute/extensions.ts';
 import type { Identity } from '../../jute/quorum.ts';
 import { writeReplyHeader } from '../../jute/request.ts';
+import type { Stat } from '../../jute/stat.ts';
 import type { DataTree } from '../../tree/data-tree.ts';
 import { isAllowed } from '../access/authorize.ts';
 import type { Connection } from '../connections/connection.ts';
@@ -81,10 +84,11 @@ export class HistoryRequests {
     const { question } = pending;
     switch (answer.type) {
       case 'znode': {
-        const path = question.type === 'znode' ? question.path : '';
+        const { path = '', part = 'stat' } = question.type === 'znode' ? question : {};
         if (!mayRead(tree, pending, path, answer.acl)) return NO_AUTH;
         const { stat, data, children } = answer;
-        return { type: 'znode', stat, data, children };
+        if (part !== 'data') return { type: 'znode', stat, data: null, children };
+        return isDeleted(tree, path, stat) ? DELETED : { type: 'znode', stat, data, children };
       }
       case 'diff': {
         const visible = answer.rows.filter(({ change, acl }) => mayRead(tree, pending, change.path, acl));
@@ -105,6 +109,16 @@ export class HistoryRequests {
 type ReadAnswer = HistoryAnswer & { readonly type: 'zxid' | 'znode' | 'diff' | 'blame' };
 
 const NO_AUTH = { type: 'refused', code: 'NO_AUTH', detail: null } as const;
+const DELETED = {
+  type: 'refused',
+  code: 'NO_NODE',
+  detail: 'it has been deleted since, and the data of a deleted znode is shown to nobody',
+} as const;
+
+function isDeleted(tree: DataTree, path: string, past: Stat): boolean {
+  const row = tree.find(path);
+  return row < 0 || tree.stat(row).czxid !== past.czxid;
+}
 
 function mayRead(
   tree: DataTree,

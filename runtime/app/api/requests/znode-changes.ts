@@ -7,7 +7,7 @@ import { type Field, flag, list, number, oneOf, optional, text, textLike } from 
 import { formatZxid } from '../../../../core/kit/zxid.ts';
 import { listPaths, readSubtree } from '../../../client/requests/subtree.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
-import { recordPathOf, textsIn } from '../../../events/shared/values/kept-texts.ts';
+import { recordPathOf, subjectOf, textsIn } from '../../../events/shared/values/kept-texts.ts';
 import { definitionAt } from '../../../events/shared/values/known-schemas.ts';
 import type { ValueWriter } from '../../../events/shared/values/value-writer.ts';
 import { isReserved } from '../../../events/shared/znodes.ts';
@@ -72,9 +72,10 @@ export const ZNODE_CHANGE_REQUESTS: AdminRequestGroup<Runtime> = {
     write(host, params, bytesOf(params)),
   ),
   /** Writes the value that the znode had at this zxid. */
-  'znodes.restore': answered('change', { ...CHANGE, zxid: count() }, async (params, { host }) =>
-    write(host, params, (await clientOf(host).at(params.zxid).getData(params.path)).data),
-  ),
+  'znodes.restore': answered('change', { ...CHANGE, zxid: count() }, async (params, { host }) => {
+    if (subjectOf(params.path) !== null) throw new RangeError('this is a copy: restore the znode that it belongs to');
+    return await write(host, params, (await clientOf(host).at(params.zxid).getData(params.path)).data);
+  }),
   'znodes.acl': answered('change', { ...CHANGE, acl: list(aclEntry) }, async (params, { host }) => {
     await checkSameZnode(host, params);
     if (params.dryRun) return { warnings: await aclWarnings(host, params.path, params.acl) };

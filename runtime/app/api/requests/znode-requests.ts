@@ -10,10 +10,10 @@ import { baseName } from '../../../../core/kit/path.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { childOf } from '../../../client/requests/path.ts';
 import type { PastView } from '../../../client/watches/past.ts';
+import type { ZnodeContent } from '../../../events/shared/values/kept-texts.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { count } from '../../calls/operations/param-fields.ts';
-import { shownZnodeData } from '../../config/live/old-history.ts';
 import { JSON_SHAPES, type JsonObject } from './json-shapes.ts';
 
 const PAGE_MAX = 500;
@@ -70,7 +70,11 @@ export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
 
 /** The whole data of a znode, for a download. */
 export async function znodeBytes(host: Runtime, path: string): Promise<Buffer> {
-  return shownZnodeData(path, (await clientOf(host).getData(path)).data ?? Buffer.alloc(0));
+  return (await shownBytes(host, path, await clientOf(host).getData(path))) ?? Buffer.alloc(0);
+}
+
+async function shownBytes(host: Runtime, path: string, znode: ZnodeContent): Promise<Buffer | null> {
+  return await (await host.znodeHost()).shownData(path, znode);
 }
 
 /** All requests of the page share one session per runtime, which is closed with the runtime. */
@@ -140,23 +144,30 @@ async function statOf(host: Runtime, path: string): Promise<JsonObject | null> {
 }
 
 async function readZnode(host: Runtime, { path, at }: ZnodeAtTime): Promise<JsonObject> {
-  const { data, stat } = await viewOf(host, at).getData(path);
+  const view = viewOf(host, at);
+  const { data, stat, isDeleted } = await view.getData(path).then(
+    (found) => ({ ...found, isDeleted: undefined }),
+    async (error: unknown) => {
+      const past = at !== null && isOutcome(error, 'NO_NODE') ? await view.exists(path) : null;
+      if (past === null) throw error;
+      return { data: null, stat: past, isDeleted: true };
+    },
+  );
   const acl = at === null ? await readableAcl(clientOf(host), path) : null;
   const invalid = at === null ? await (await host.znodeHost()).invalid() : [];
   return {
     path,
     stat: JSON_SHAPES.stat(stat),
-    ...shownData(path, data),
+    ...(await shownData(host, path, { data, stat })),
+    isDeleted,
     acl: acl === null ? null : JSON_SHAPES.acl(acl),
     problem: invalid.find((one) => one.path === path)?.problem,
   };
 }
 
-function shownData(path: string, data: Buffer | null): JsonObject {
-  return {
-    ...JSON_SHAPES.data(data === null ? null : startOf(shownZnodeData(path, data))),
-    isCut: (data?.length ?? 0) > SHOWN_BYTES,
-  };
+async function shownData(host: Runtime, path: string, znode: ZnodeContent): Promise<JsonObject> {
+  const data = await shownBytes(host, path, znode);
+  return { ...JSON_SHAPES.data(data && startOf(data)), isCut: (data?.length ?? 0) > SHOWN_BYTES };
 }
 
 /** Cuts after a whole character, so that the rest is still valid UTF-8. */
@@ -188,7 +199,7 @@ async function listValues(
   try {
     do {
       const { data, stat } = await (next === null ? client : client.at(next - 1)).getData(path);
-      values.push({ zxid: stat.mzxid, stat: JSON_SHAPES.stat(stat), ...shownData(path, data) });
+      values.push({ zxid: stat.mzxid, stat: JSON_SHAPES.stat(stat), ...(await shownData(host, path, { data, stat })) });
       next = stat.mzxid === stat.czxid ? null : stat.mzxid;
     } while (next !== null && values.length < VALUES_PER_PAGE);
   } catch (error) {

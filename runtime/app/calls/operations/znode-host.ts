@@ -10,6 +10,7 @@ import type { Stat } from '../../../../core/ensemble/index.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { InvalidZnode, ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';
+import { isOfDeletedZnode, subjectOf, type ZnodeContent } from '../../../events/shared/values/kept-texts.ts';
 import { describeInvalid } from '../../../events/shared/znode-values.ts';
 import { map, type Observable } from '../../../kit/rxjs.ts';
 import { shownZnodeData } from '../../config/live/old-history.ts';
@@ -63,11 +64,21 @@ export class ZnodeHost implements ZnodeSource {
   }
 
   async readJson(path: string, signal?: AbortSignal): Promise<SentZnode> {
-    return this.#toJson(await this.store.read(path, signal));
+    const state = await this.store.read(path, signal);
+    return this.#toJson(state, await this.shownData(path, state));
   }
 
   watchJson(path: string): Observable<SentZnode> {
-    return this.store.watch(path).pipe(map((state) => this.#toJson(state)));
+    // Readers fetch kept texts only when they need them.
+    const shown = ({ data }: ZnodeState) => (data && subjectOf(path) === null ? shownZnodeData(path, data) : null);
+    return this.store.watch(path).pipe(map((state) => this.#toJson(state, shown(state))));
+  }
+
+  /** A znode's data as the API may show it: without the secrets of configurations, and without copies of a deleted znode's values. */
+  async shownData(path: string, { data, stat }: ZnodeContent): Promise<Buffer | null> {
+    const subject = subjectOf(path);
+    const isHidden = subject !== null && isOfDeletedZnode(stat, (await this.store.read(subject)).stat);
+    return data === null || isHidden ? null : shownZnodeData(path, data);
   }
 
   /** Logs each version once, however many threads and processes read it. */
@@ -93,8 +104,8 @@ export class ZnodeHost implements ZnodeSource {
     return Array.from(this.#reports, ([path, { problem }]) => ({ path, problem }));
   }
 
-  #toJson({ path, data, stat }: ZnodeState): SentZnode {
-    return { data: data && shownZnodeData(path, data).toString('base64'), stat, server: this.#server };
+  #toJson({ stat }: ZnodeState, data: Buffer | null): SentZnode {
+    return { data: data?.toString('base64') ?? null, stat, server: this.#server };
   }
 }
 

@@ -42,10 +42,13 @@ export interface ZnodeContent {
   readonly stat: { readonly version: number; readonly czxid?: number; readonly mzxid?: number } | null;
 }
 
+/** Another client may have deleted the znode without its record, and may have created it again. */
+export function isOfDeletedZnode(record: ZnodeContent['stat'], znode: ZnodeContent['stat']): boolean {
+  return znode === null || (record?.mzxid ?? 0) < (znode.czxid ?? 0);
+}
+
 export function textsIn(record: ZnodeContent, znode: ZnodeContent): readonly KeptText[] {
-  // Another client may have deleted the znode without its record, and then created it again.
-  const isOfEarlierZnode = (record.stat?.mzxid ?? 0) < (znode.stat?.czxid ?? 0);
-  if (record.data === null || isOfEarlierZnode) return [];
+  if (record.data === null || isOfDeletedZnode(record.stat, znode.stat)) return [];
   const entries = record.data.toString().split('\0');
   return entries.flatMap((entry) => {
     const [, version, kind, text] = ENTRY.exec(entry) ?? [];

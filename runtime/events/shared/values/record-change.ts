@@ -32,8 +32,9 @@ export async function planRecord(client: Client, change: ValueChange): Promise<r
 
   const data = recordOf(texts);
   const update: TransactionOp = { type: 'setData', path, data };
-  const hasSameAcl = record !== null && found?.stat.aversion === 0 && record.stat.czxid >= found.stat.czxid;
-  if (hasSameAcl) return [update];
+  // The record of a deleted znode is replaced, because its history would still show that znode's texts.
+  const isOwnRecord = record !== null && found !== null && record.stat.czxid >= found.stat.czxid;
+  if (isOwnRecord && found.stat.aversion === 0) return [update];
 
   const acl = await openFolder(client, parentOf(path));
   const own = await unlessAbsent(client.getAcl(op.path));
@@ -41,7 +42,7 @@ export async function planRecord(client: Client, change: ValueChange): Promise<r
     change.onRefusal('its ACL hides it, and everybody could read a copy in /threadkeeper. Set up authentication');
     return removal;
   }
-  return [record === null ? { type: 'create', path, data, acl } : update];
+  return isOwnRecord ? [update] : [...removal, { type: 'create', path, data, acl }];
 }
 
 function textsAfter({ found, typed }: ValueChange, record: Found | null): readonly KeptText[] {

@@ -79,7 +79,7 @@ function znode(acl: readonly Acl[]): HistoryAnswer {
   return { type: 'znode', stat: STAT, acl, data: null, children: [] };
 }
 
-const about = (path: string): HistoryQuestion => ({ type: 'znode', zxid: toZxid(1), path, part: 'data' });
+const about = (path: string): HistoryQuestion => ({ type: 'znode', zxid: toZxid(1), path, part: 'stat' });
 const NO_AUTH = zkCodeOf('NO_AUTH');
 const ANSWERED = `${ExtensionXid.pastAnswer} 0 #1`;
 const FORBIDDEN = `${ExtensionXid.pastAnswer} ${NO_AUTH} #1`;
