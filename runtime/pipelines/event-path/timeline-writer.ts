@@ -5,6 +5,7 @@ import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { keyOf } from '../../../core/events/envelope/envelope.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../core/events/scheduling/poison.ts';
+import { storedKeyOf } from '../../../core/events/state/kept-values.ts';
 import { type Ended, entryName, entryText, stampAfter } from '../../../core/events/timeline/entry.ts';
 import { timelineEventOf } from '../../../core/events/timeline/present.ts';
 import type { PipelineStore } from '../base/state/pipeline-store.ts';
@@ -19,10 +20,17 @@ export interface TimelineClock {
   lastStamp: number;
 }
 
+interface Entry {
+  readonly partition: number;
+  readonly ended: Omit<Ended, 'atMs'>;
+}
+
 export class TimelineWriter implements CommitPart {
   readonly #shared: TimelineClock;
   readonly #store: PipelineStore;
   readonly #emitted = new WeakMap<Draft, (topic: string) => Ended['emitted']>();
+  /** By key: the entries of a stream's events, which wait for the values that those have led to. */
+  readonly #waiting = new WeakMap<Draft, Map<string, Entry[]>>();
   readonly #errors = new WeakMap<PendingEvent, string>();
 
   constructor(shared: TimelineClock, store: PipelineStore) {
@@ -46,15 +54,34 @@ export class TimelineWriter implements CommitPart {
   addRecords(commit: Commit, draft: Draft): void {
     if (!this.isOn) return;
     const emittedBy = causesOf(this.#emittedOf(commit, draft), commit);
+    const waiting = this.#waiting.getOrInsertComputed(draft, () => new Map());
     for (const pending of commit.events) {
       const { partition, key } = pending.delivery;
       const ended = key === null ? null : this.#endOf(pending, commit, emittedBy(pending));
-      if (key !== null && ended !== null) this.add(key, partition, ended, draft);
+      if (key === null || ended === null) continue;
+      if (batchOf(commit)?.kept?.has(storedKeyOf('', key))) waiting.getOrInsert(key, []).push({ partition, ended });
+      else this.#add(key, { partition, ended }, draft);
     }
   }
 
-  add(key: string, partition: number, ended: Omit<Ended, 'atMs'>, draft: Draft): void {
+  /** The value of a `keep` without a name shares the entry of its event, if both have the same key. */
+  addValue(key: string, partition: number, value: Entry['ended'], draft: Draft): void {
     if (!this.isOn) return;
+    const waiting = (value.table === '' && this.#waiting.get(draft)?.get(key)) || [];
+    const upToCause = waiting.splice(0, 1 + waiting.findIndex(({ ended }) => ended.event.id === value.event.id));
+    const cause = upToCause.pop()?.ended;
+    for (const earlier of upToCause) this.#add(key, earlier, draft);
+    const { record, entries } = value;
+    this.#add(key, { partition, ended: cause === undefined ? value : { ...cause, record, entries } }, draft);
+  }
+
+  /** Call it after a batch's last value. */
+  endValues(draft: Draft): void {
+    for (const [key, entries] of this.#waiting.get(draft) ?? []) for (const one of entries) this.#add(key, one, draft);
+    this.#waiting.delete(draft);
+  }
+
+  #add(key: string, { partition, ended }: Entry, draft: Draft): void {
     const shared = this.#shared;
     const atMs = Math.floor(draft.nowMs);
     const expiresMs = atMs + shared.keepMs();

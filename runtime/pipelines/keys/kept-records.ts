@@ -123,6 +123,7 @@ export class KeptRecords implements CommitPart {
         else this.#forward(change, String(from), drafted, draft);
       }
     }
+    this.#options.timeline.endValues(draft);
   }
 
   /** The reply follows the commit that applies it. @returns whether it is committed, here or on its way home */
@@ -310,7 +311,7 @@ export class KeptRecords implements CommitPart {
       entries,
     } as const;
     const { table, key: shown } = placeOfKey(key);
-    if (event !== undefined) this.#options.timeline.add(shown, partition, { ...ended, event, table }, draft);
+    if (event !== undefined) this.#options.timeline.addValue(shown, partition, { ...ended, event, table }, draft);
     return reply === undefined ? [] : [reply];
   }
 
