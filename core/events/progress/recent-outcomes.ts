@@ -59,27 +59,20 @@ export class RecentOutcomes {
     return sumOf(this.#buckets).done;
   }
 
-  /** Undefined if nothing has failed within `RECENT_MS`. */
-  failures(nowMs: number): RecentFailures | undefined {
+  /**
+   * Undefined if nothing has failed within `RECENT_MS`.
+   * @param unrepaired  only so many failures count, the newest ones
+   */
+  failures(nowMs: number, unrepaired = Infinity): RecentFailures | undefined {
     if (nowMs - this.#failedMs >= RECENT_MS) return undefined;
-    const latest = this.#latest();
+    const buckets = withNewestFailures(this.#buckets, unrepaired);
+    const latest = latestOf(buckets);
     return {
       latest: sumOf(latest),
-      around: sumOf(this.#buckets.filter(({ atMs }) => atMs >= this.#failedMs - RECENT_MS)),
+      around: sumOf(buckets.filter(({ atMs }) => atMs >= this.#failedMs - RECENT_MS)),
       forMs: Math.round(nowMs - Math.min(nowMs, ...latest.map(({ firstFailedMs }) => firstFailedMs))),
       doneSince: this.#doneSince,
     };
-  }
-
-  #latest(): readonly Bucket[] {
-    const sinceMs = (this.#buckets[0]?.atMs ?? 0) - LATEST.ms;
-    const latest: Bucket[] = [];
-    for (const bucket of this.#buckets) {
-      const { done, failed } = sumOf(latest);
-      if (bucket.atMs < sinceMs && done + failed >= LATEST.count) break;
-      latest.push(bucket);
-    }
-    return latest;
   }
 
   #bucketAt(nowMs: number): Bucket {
@@ -89,6 +82,26 @@ export class RecentOutcomes {
     this.#buckets = [bucket, ...this.#buckets].slice(0, BUCKETS_MAX);
     return bucket;
   }
+}
+
+function withNewestFailures(buckets: readonly Bucket[], count: number): readonly Bucket[] {
+  let left = count;
+  return buckets.map((bucket) => {
+    const failed = Math.min(bucket.failed, left);
+    left -= failed;
+    return { ...bucket, failed, firstFailedMs: failed === 0 ? Infinity : bucket.firstFailedMs };
+  });
+}
+
+function latestOf(buckets: readonly Bucket[]): readonly Bucket[] {
+  const sinceMs = (buckets[0]?.atMs ?? 0) - LATEST.ms;
+  const latest: Bucket[] = [];
+  for (const bucket of buckets) {
+    const { done, failed } = sumOf(latest);
+    if (bucket.atMs < sinceMs && done + failed >= LATEST.count) break;
+    latest.push(bucket);
+  }
+  return latest;
 }
 
 function sumOf(parts: readonly Outcomes[]): Outcomes {

@@ -78,6 +78,11 @@ export class FailureStreaks {
     if (this.#streaks.size > 0) for (const { retried } of this.#streaks.values()) retried.delete(id);
   }
 
+  /** A person has dealt with all that has failed for good. So only the work that still awaits a retry is failing. */
+  onRepaired(): void {
+    for (const [name, { retried }] of this.#streaks) if (retried.size === 0) this.#streaks.delete(name);
+  }
+
   /** The counts stay, because an erase ends no outage. */
   eraseMessages(): void {
     for (const { last } of this.#streaks.values()) last.error = ERASED_MESSAGE;

@@ -9,6 +9,7 @@ import { type RunningCall, STALLED_MIN_MS } from '../../../core/events/progress/
 import { RecentOutcomes } from '../../../core/events/progress/recent-outcomes.ts';
 import type { CheckedPipeline } from '../base/config/check-pipelines.ts';
 import type { HealthSigns, PipelineStatus } from '../base/pipeline-status.ts';
+import { DEAD_LETTERS_MAX } from '../event-path/dead-letters/dead-letters.ts';
 import type { Source } from '../event-path/source/source.ts';
 import type { Sink } from '../sink/sink.ts';
 
@@ -47,11 +48,12 @@ export class ProgressSigns {
     return calls.length === 0 ? {} : { calls };
   }
 
-  #ofOutcomes({ handled, deadLetters, skipped, signs }: PipelineStatus, sink: Sink, nowMs: number): HealthSigns {
+  #ofOutcomes({ handled, deadLetters, skipped, work, signs }: PipelineStatus, sink: Sink, nowMs: number): HealthSigns {
     const { done, failed } = sink.runs?.failed.totals ?? { done: handled, failed: 0 };
     this.#erased += sink.keys.takeErasedCount();
     this.#outcomes.add({ done, failed: failed + deadLetters + skipped - this.#erased }, nowMs);
-    const failures = this.#outcomes.failures(nowMs);
+    // Without a topic for dead letters, only the newest ones are open.
+    const failures = this.#outcomes.failures(nowMs, work.failed < DEAD_LETTERS_MAX ? work.failed + skipped : Infinity);
     if (failures === undefined && !signs?.streaks?.length) return {};
     return { successes: this.#outcomes.done, ...(failures && { failures }) };
   }

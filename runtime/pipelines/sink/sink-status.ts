@@ -152,6 +152,11 @@ export class SinkReport {
     for (const streaks of this.#allStreaks()) streaks.eraseMessages();
   }
 
+  /** Its last dead letter was redriven or discarded. */
+  onRepaired(): void {
+    for (const streaks of this.#allStreaks()) streaks.onRepaired();
+  }
+
   #allStreaks(): readonly FailureStreaks[] {
     const { executor, options } = this.#parts;
     return [this.#parts.tasks?.attempts, options.runner.load.inner, executor].flatMap(

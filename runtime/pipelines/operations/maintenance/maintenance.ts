@@ -370,12 +370,13 @@ export class Maintenance {
   }
 
   async #redrive(options: RedriveOptions, selection?: OwnSelection): Promise<RedriveReport> {
-    const { letters, name, intake } = this.#running.named(options.pipeline);
+    const pipeline = this.#running.named(options.pipeline);
+    const { letters, name, intake } = pipeline;
     const services = logsFor(name, this.#running.services);
     const { storedName, formerNames } = this.#running.configOf(name);
     const { topics, seams, closing } = services;
     const { signal } = options;
-    return await redrive(options, {
+    const report = await redrive(options, {
       storedName,
       formerNames,
       ...selection,
@@ -386,6 +387,9 @@ export class Maintenance {
       signal: signal === undefined ? closing : sharedSignal(signal, closing),
       writer: (subscription) => writerOf(storedName, services, { part: 'redrive', subscription }),
     });
+    const isRepaired = report.redriven > 0 && letters.open === 0 && selection?.erased === undefined;
+    if (isRepaired) pipeline.stages.sink?.sink.report.onRepaired();
+    return report;
   }
 
   /** @param role  this process's part of an erase by several */
