@@ -4,10 +4,11 @@
  */
 
 /** These are in an error's `code`, where users see them. */
-export const PUBLIC_CODES = `CLOSED CONFIG CONNECTION_LOST CONTROL_DOWN DISK_FULL IDS_FULL NOT_RUNNING OTHER_DATA PLUGIN
+export const PUBLIC_CODES =
+  `CLOSED CONFIG CONFIG_CONFLICT CONNECTION_LOST CONTROL_DOWN DISK_FULL IDS_FULL NOT_RUNNING OTHER_DATA PLUGIN
   QUERY_REFUSED REFUSED RUNTIME_CLOSED TABLE_STOPPED TOO_MANY_PUBLISHES UNKNOWN_OUTCOME UNKNOWN_PIPELINE UNKNOWN_REQUEST UNREACHABLE USAGE`.split(
-  /\s+/,
-);
+    /\s+/,
+  );
 
 /** These are under a symbol. A failure stores its error's `code`, and they must never become part of stored data. */
 export const INTERNAL_CODES = [

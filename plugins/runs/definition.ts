@@ -145,7 +145,7 @@ export function runPluginOf<Options, Data, Result>(
   checkOptionNames(`the definition of ${name}`, definition, [...COMMON_OPTIONS, ...moreOptions]);
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
   const { input } = schemasOf(definition);
-  const startRules = { startOn, input, isJob, restarts: Boolean(isJob ?? definition.restart) };
+  const startRules = { startOn, input, events, isJob, restarts: Boolean(isJob ?? definition.restart) };
   const kind = { name, startRules, ...members, ...readsOf(reader) };
   const runs = { input, isJob, hasRun: definition.run !== undefined, settings, kind, events, check };
   const handler = defineHandler<Options>({

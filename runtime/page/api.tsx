@@ -22,11 +22,19 @@ export type Params = Readonly<Record<string, unknown>>;
 export class TypedJson {
   readonly text: string;
 
-  /** @throws SyntaxError */
+  /** @throws as `parseTyped` */
   constructor(text: string) {
-    JSON.parse(text);
+    parseTyped(text);
     this.text = text;
   }
+}
+
+/** @throws SyntaxError; RangeError for a number such as 1e999, which would be stored as null */
+export function parseTyped(text: string): unknown {
+  return JSON.parse(text, (_, value) => {
+    if (value === Infinity || value === -Infinity) throw new RangeError('A number is too large. Write it as a string.');
+    return value;
+  });
 }
 
 export function bodyOf(params: Params): string {
@@ -83,6 +91,9 @@ async function post(name: string, params: Params, signal: AbortSignal | undefine
     body: bodyOf(params),
     ...(signal === undefined ? {} : { signal }),
   });
+  // A host or a proxy has led to its login, whose page is no response of the process.
+  if (response.redirected && response.headers.get('content-type')?.includes('html'))
+    throw new ApiError({ error: 'you are logged out: reload the page to log in', code: null }, { isResponse: false });
   if (response.ok) return response;
   // A proxy sends its own errors, in HTML.
   const problem: unknown = await response.json().catch(() => null);

@@ -2,13 +2,15 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ConfigEntry, EntryHead } from '#runtime/app/config/live/config-entry.js';
-import type { AppliedConfig, ConfigPlan } from '#runtime/app/config/live/live-config.js';
+import type { SettingChange } from '#core/events/plan/written-settings.js';
+import type { ShownEntry } from '#runtime/app/api/requests/config-requests.js';
+import type { EntryHead } from '#runtime/app/config/live/config-entry.js';
+import type { ReviewedPlan } from '#runtime/app/config/live/live-config.js';
 import { Action, Offer, type Send, Warnings } from './action.js';
-import { ask } from './api.js';
+import { ApiError, ask, parseTyped } from './api.js';
 import { useAnswer } from './requests.js';
 import type { ViewProps } from './route.js';
-import { Button, Dialog, Heading, Pending, Problem, Table, Text, TextArea, When } from './widgets.js';
+import { Button, Dialog, durationText, Heading, Pending, Problem, Table, Text, TextArea, When } from './widgets.js';
 
 interface InForce {
   readonly file: string | null;
@@ -39,7 +41,7 @@ export function ConfigView(_: ViewProps): JSX.Element {
   const plan = async (): Promise<void> => {
     if (JSON.stringify((await ask<InForce>('config.show')).said, null, 2) !== base)
       throw new Error('The configuration has changed since you began to edit it. Cancel, and edit the new one.');
-    setSource({ content: JSON.parse(draft ?? '') });
+    setSource({ content: parseTyped(draft ?? '') });
   };
   const applied = (): void => {
     setSource(null);
@@ -53,7 +55,9 @@ export function ConfigView(_: ViewProps): JSX.Element {
       <Pending {...inForce} />
       {answer !== null && (
         <>
-          <p>{answer.file === null ? 'The process was started without a file.' : `From ${answer.file}.`}</p>
+          <p class="origin">
+            {answer.file === null ? 'The process was started without a file.' : `From ${answer.file}.`}
+          </p>
           <h2>Pipelines and other sections</h2>
           {draft === null ? (
             <Text label="Current sections" text={said} />
@@ -107,8 +111,8 @@ function History({ entries, onBack }: { entries: readonly EntryHead[]; onBack: (
     <>
       <Table
         caption="Configurations that were applied"
+        stacks
         heads={['Version', 'Time', 'By', 'Comment', 'Actions']}
-        numbers={[0]}
         keys={sorted.map(({ number }) => String(number))}
         rows={sorted.map(({ number, time, author, comment }) => [
           number,
@@ -131,67 +135,71 @@ function History({ entries, onBack }: { entries: readonly EntryHead[]; onBack: (
       />
       {shown !== null && (
         <Dialog title={`Configuration ${shown}`} onClose={() => setShown(null)}>
-          <Entry number={shown} before={entries.some(({ number }) => number === shown - 1) ? shown - 1 : null} />
+          <Entry number={shown} />
         </Dialog>
       )}
     </>
   );
 }
 
-function Entry({ number, before }: { readonly number: number; readonly before: number | null }): JSX.Element {
-  const entry = useAnswer<ConfigEntry>('config.entry', { number });
-  const earlier = useAnswer<ConfigEntry>('config.entry', { number: before ?? number });
-  if (entry.answer === null || earlier.answer === null) return <Problem text={entry.problem ?? earlier.problem} />;
-  const [old, now] = [settingsOf(earlier.answer.config), settingsOf(entry.answer.config)];
-  const changed = [...new Set([...old.keys(), ...now.keys()])].filter((path) => old.get(path) !== now.get(path));
+function Entry({ number }: { readonly number: number }): JSX.Element {
+  const { answer, problem } = useAnswer<ShownEntry>('config.entry', { number });
+  if (answer === null) return <Pending answer={answer} problem={problem} />;
   return (
     <>
-      {before !== null && (
-        <>
-          <h3>Changes since version {before}</h3>
-          <pre class="difference">
-            {changed.map((path) => [
-              old.has(path) && <del key={`-${path}`}>{`- ${path}: ${old.get(path)}\n`}</del>,
-              now.has(path) && <ins key={`+${path}`}>{`+ ${path}: ${now.get(path)}\n`}</ins>,
-            ])}
-          </pre>
-        </>
-      )}
-      <Text label="Configuration" text={JSON.stringify(entry.answer.config, null, 2)} />
+      {answer.changes !== null && <h3>Changes since version {number - 1}</h3>}
+      {answer.changes !== null && <Changes changes={answer.changes} />}
+      <Text label="Configuration" text={JSON.stringify(answer.config, null, 2)} />
     </>
   );
 }
 
-/** Each setting as JSON, by a path such as `pipelines.mail.handler.concurrency`. A pipeline goes by its name, which an insertion does not change. */
-function settingsOf(value: unknown, path = '', found = new Map<string, string>()): ReadonlyMap<string, string> {
-  const members = typeof value === 'object' && value !== null ? Object.entries(value) : [];
-  if (members.length === 0 && path !== '') found.set(path, JSON.stringify(value));
-  for (const [name, member] of members)
-    settingsOf(member, path === '' ? name : `${path}.${(path === 'pipelines' && member?.name) || name}`, found);
-  return found;
+function Changes({ changes }: { readonly changes: readonly SettingChange[] }): JSX.Element {
+  const cellOf = (value: string | undefined) =>
+    value === undefined ? <span class="quiet">not set</span> : <code>{value}</code>;
+  return (
+    <Table
+      caption="Changed settings"
+      stacks
+      heads={['Setting', 'Old', 'New']}
+      empty="Only code or hidden values differ."
+      rows={changes.map((change) => [change.setting, cellOf(change.old), cellOf(change.new)])}
+    />
+  );
 }
 
-/** Shows the plan, and applies it once confirmed, unless the configuration has changed meanwhile. */
+/** Applies the plan that it shows, or nothing. If the file or the running configuration has changed, it shows the new plan. */
 function Planned({ source, onApplied }: { readonly source: Source; readonly onApplied: () => void }): JSX.Element {
-  const { answer, problem } = useAnswer<ConfigPlan>('config.plan', source);
-  if (answer === null) return problem === null ? <p>Planning…</p> : <Problem text={problem} />;
-  const { steps, refusals, restart, number, warnings = [] } = answer;
+  const first = useAnswer<ReviewedPlan>('config.plan', source);
+  const [replanned, setReplanned] = useState<ReviewedPlan | null>(null);
+  const plan = replanned ?? first.answer;
+  if (plan === null) return first.problem === null ? <p>Planning…</p> : <Problem text={first.problem} />;
+  const { steps, changes, refusals, restart, number, fingerprint, warnings = [] } = plan;
   const apply = async (send: Send): Promise<void> => {
-    await send<AppliedConfig>('config.apply', { ...source, expected: number, comment: 'from the page' });
-    onApplied();
+    try {
+      await send('config.apply', { ...source, expected: number, fingerprint, comment: 'from the page' });
+      onApplied();
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.code !== 'CONFIG_CONFLICT') throw error;
+      setReplanned(await ask<ReviewedPlan>('config.plan', source));
+    }
   };
   return (
     <>
+      {replanned !== null && (
+        <Problem text="Nothing was applied, because the configuration or its file has changed. This is the new plan." />
+      )}
       {refusals.map(({ key, expected, found }) => (
         <Problem key={key} text={`${key}: expected ${expected}, found ${found}`} />
       ))}
       {steps.length === 0 && refusals.length === 0 && <p>This configuration is already running.</p>}
-      <ul>
-        {steps.map((step) => (
-          <li key={JSON.stringify(step)}>{wordsFor(step)}</li>
-        ))}
-      </ul>
       <div class="consequence">
+        <ul aria-label="Steps">
+          {steps.map((step) => (
+            <li key={JSON.stringify(step)}>{wordsFor(step)}</li>
+          ))}
+        </ul>
+        {steps.length > 0 && <Changes changes={changes} />}
         <Warnings texts={warnings} />
       </div>
       {restart.length > 0 && <p class="warning">Needs a restart: {restart.join(', ')}</p>}
@@ -204,8 +212,27 @@ function Planned({ source, onApplied }: { readonly source: Source; readonly onAp
   );
 }
 
-function wordsFor({ type, ...what }: ConfigPlan['steps'][number]): string {
-  return `${type.replaceAll('-', ' ')}: ${Object.values(what).flat().join(', ')}`;
+function wordsFor(step: ReviewedPlan['steps'][number]): string {
+  const verb = step.type.replaceAll('-', ' ');
+  switch (step.type) {
+    case 'set-strict':
+      return `turn strict ${step.strict ? 'on' : 'off'}`;
+    case 'set-timeline':
+      return step.keepMs === 0 ? 'turn the timeline off' : `keep the timeline for ${durationText(step.keepMs)}`;
+    case 'change-topic':
+      return `${verb}: ${step.topic} (${step.keys.join(', ')})`;
+    case 'change-pipeline': {
+      const what =
+        step.formerly === undefined
+          ? `${verb}: ${step.pipeline}`
+          : `rename pipeline: ${step.formerly} to ${step.pipeline}`;
+      return `${what} (${[...step.keys, ...(step.definition ?? [])].join(', ')})`;
+    }
+    default: {
+      const { type: _, ...subject } = step;
+      return `${verb}: ${Object.values(subject)}`;
+    }
+  }
 }
 
 function Settings({ inForce: { config, origins } }: { readonly inForce: InForce }): JSX.Element {
@@ -222,6 +249,7 @@ function Settings({ inForce: { config, origins } }: { readonly inForce: InForce 
       </label>
       <Table
         caption="Ensemble settings"
+        stacks
         heads={['Setting', 'Value', 'From']}
         rows={rows
           .filter(({ origin }) => isWhole || origin !== 'default')

@@ -25,7 +25,10 @@ export interface Feed {
   readonly isBusy: boolean;
 }
 
-type SearchPage = Pick<Feed, 'problems' | 'examined' | 'next'> & { readonly events: readonly Row[] };
+type SearchPage = Pick<Feed, 'problems' | 'examined' | 'next'> & {
+  readonly events: readonly Row[];
+  readonly ends: readonly number[];
+};
 
 const PAGE = 50;
 const ROWS_MAX = 500;
@@ -47,7 +50,7 @@ interface FeedOptions {
 export function useFeed({ query, before, isLive, refreshes }: FeedOptions): Feed & { readonly older: () => void } {
   const [feed, setFeed] = useState<Feed>({ ...NOTHING, isBusy: before !== null });
   const loading = useRef(new AbortController());
-  const load = (run: (update: Update, signal: AbortSignal) => Promise<void>): void => {
+  const load = (run: (update: Update, signal: AbortSignal) => Promise<unknown>): void => {
     const { signal } = loading.current;
     const update: Update = (change) => {
       if (!signal.aborted) setFeed(change);
@@ -63,8 +66,8 @@ export function useFeed({ query, before, isLive, refreshes }: FeedOptions): Feed
     loading.current = own;
     load(async (update, signal) => {
       const read = async (shown: AbortSignal): Promise<void> => {
-        if (before !== null) await search({ query, before, from: NOTHING }, update, shown);
-        if (isLive) await follow(query, update, shown);
+        const from = before === null ? 'end' : await search({ query, before, from: NOTHING }, update, shown);
+        if (isLive) await follow({ ...query, from }, update, shown);
       };
       const onProblem = (text: string): void =>
         update((last) => ({ ...last, problems: [`${NOT_LIVE}: ${text}. The page keeps trying.`], isBusy: false }));
@@ -80,18 +83,20 @@ export function useFeed({ query, before, isLive, refreshes }: FeedOptions): Feed
 
 type Update = (change: (last: Feed) => Feed) => void;
 
-/** Adds a page of older events to `from`. Beyond `ROWS_MAX`, the newest rows leave. */
+/** Adds a page of older events to `from`. Beyond `ROWS_MAX`, the newest rows leave. @returns the offsets at which newer events begin */
 async function search(
   { query, before, from }: { readonly query: Params; readonly before: unknown; readonly from: Feed },
   update: Update,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<readonly number[]> {
   update((last) => ({ ...last, isBusy: true }));
+  let newest: readonly number[] | undefined;
   let feed = from;
   let found = 0;
   do {
     const params = { ...query, before: feed === from ? before : feed.next, limit: PAGE - found };
-    const { events, problems, examined, next } = await ask<SearchPage>('events.search', params, signal);
+    const { events, problems, examined, next, ends } = await ask<SearchPage>('events.search', params, signal);
+    newest ??= ends;
     found += events.length;
     feed = {
       rows: [...feed.rows, ...events].slice(-ROWS_MAX),
@@ -102,6 +107,7 @@ async function search(
     };
     update(() => feed);
   } while (feed.isBusy);
+  return newest;
 }
 
 /** Puts new events on top, a few times per second. Resolves when the connection ends. */
@@ -119,7 +125,7 @@ async function follow(query: Params, update: Update, signal: AbortSignal): Promi
     update((last) => ({ ...last, problems: last.problems.filter((text) => !text.startsWith(NOT_LIVE)) }));
   };
   try {
-    const params = { ...query, from: 'end', follow: true };
+    const params = { ...query, follow: true };
     for await (const piece of stream<Row | { type: 'problem'; problem: string }>(
       'events.tail',
       params,

@@ -16,6 +16,7 @@ import {
   Field,
   Instant,
   Loading,
+  msOfTime,
   Problem,
   Table,
   Text,
@@ -23,7 +24,7 @@ import {
 } from './widgets.js';
 
 const FIELDS = { all: 'Everything', id: 'ID (exact)', type: 'Type', key: 'Key (exact)', content: 'Content' };
-const STARTS = ['Newest', 'Time', 'Offset'];
+const STARTS = ['Newest', 'Time stored', 'Offset'];
 const VALUE_KINDS = { text: 'text', bytes: 'bytes, base64', tombstone: 'tombstone', none: 'no value' } as const;
 
 interface EventsProps {
@@ -79,7 +80,7 @@ export function Events({ topic, partitions, published }: EventsProps): JSX.Eleme
         )}
         {isLogged && <Field label="Start at" list={STARTS} {...start} value={startsAt} />}
         {startsAt === 'Offset' && <Field label="Offset" type="number" {...offset} onValue={setOffset} />}
-        {startsAt === 'Time' && <Field label="Time" type="datetime-local" {...time} />}
+        {startsAt === 'Time stored' && <Field label="Stored until" type="datetime-local" {...time} />}
         <button type="button" aria-pressed={isLive && canFollow} disabled={!canFollow} onClick={() => setLive(!isLive)}>
           Live
         </button>
@@ -99,7 +100,11 @@ export function Events({ topic, partitions, published }: EventsProps): JSX.Eleme
         topic={topic}
         isLogged={isLogged}
         rows={feed.rows}
-        empty={emptyText(feed, { isLive, isSearch: query.text !== null })}
+        empty={emptyText(feed, {
+          isLive: isLive && canFollow,
+          isSearch: query.text !== null,
+          isByTime: startsAt === 'Time stored',
+        })}
       />
       <p class="actions">
         <span class="quiet">
@@ -129,13 +134,18 @@ export function LinkedEvent({ topic, params }: { topic: string; params: Route['p
 /** The table starts at the offset or minute that the user chose, and includes it. */
 function beforeOf({ start, offset, time }: Readonly<Record<'start' | 'offset' | 'time', string>>): unknown {
   if (start === 'Offset' && offset !== '') return { offset: Math.max(0, Math.floor(Number(offset)) + 1) };
-  if (start === 'Time' && time !== '') return { timeMs: Math.max(0, new Date(time).getTime() + 60_000) };
+  if (start === 'Time stored' && time !== '') return { timeMs: Math.max(0, new Date(time).getTime() + 60_000) };
   return 'end';
 }
 
-function emptyText({ isBusy, next }: Feed, { isLive, isSearch }: { isLive: boolean; isSearch: boolean }): string {
+function emptyText(
+  { isBusy, next }: Feed,
+  { isLive, isSearch, isByTime }: Record<'isLive' | 'isSearch' | 'isByTime', boolean>,
+): string {
   if (isBusy) return isSearch ? 'Searching…' : 'Loading…';
   if (isLive) return 'Waiting for new events…';
+  if (isByTime && !isSearch)
+    return 'No event was stored until then. An imported event is stored later than its own time.';
   return !isSearch ? 'No events.' : next === null ? 'No event matches.' : 'No match so far.';
 }
 
@@ -222,8 +232,10 @@ function RowKey({ row }: { readonly row: Row }): JSX.Element {
 
 /** Windows go by this time. A record from a Kafka client may have only its timestamp. */
 function OwnTime({ row }: { readonly row: Row }): JSX.Element {
-  const ms = Date.parse(String(row.event.time));
-  return Number.isNaN(ms) ? <Stored row={row} /> : <Instant ms={ms} />;
+  const { time } = row.event;
+  if (time === undefined) return <Stored row={row} />;
+  const ms = msOfTime(time);
+  return ms === null ? <span>{String(time)}</span> : <Instant ms={ms} />;
 }
 
 function Stored({ row: { timeMs = 0 } }: { readonly row: Row }): JSX.Element {

@@ -127,7 +127,7 @@ function Reset({ topic, group, onDone }: { topic: string; group: string; onDone:
       <p>The group continues from there immediately. If you move it back, it handles events again.</p>
       <Field label="Continue at" value={to} onValue={setTo} list={PLACES} />
       {to === 'an offset' && <Field label="Offset" type="number" value={where} onValue={setWhere} />}
-      {to === 'a time' && <Field label="Time" type="datetime-local" value={where} onValue={setWhere} />}
+      {to === 'a time' && <Field label="Stored since" type="datetime-local" value={where} onValue={setWhere} />}
       {isPipeline && (
         <Check
           isOn={keepState}

@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { KeyEntry, StatePage } from '#core/events/state/state-pages.js';
 import { ask, wordsOf } from './api.js';
-import { fieldsOfValue } from './kept-values.js';
+import { fieldsOfValues } from './kept-values.js';
 import { countText, Problem } from './widgets.js';
 
 const PAGE_KEYS = 1000;
@@ -61,21 +61,20 @@ async function readAll({ table, prefix }: Selection, ending: AbortSignal, onKeys
 }
 
 function linesOf(entries: readonly KeyEntry[]): readonly string[] {
-  const tableWith = (fieldsOf: typeof fieldsOfValue) => {
-    const names = new Set<string>();
-    const rows = entries.map(({ key, state, partial }) => {
-      const fields = new Map(fieldsOf(key, state));
-      if (partial) fields.set('partial', true);
-      for (const name of fields.keys()) names.add(name);
-      return { key, fields };
-    });
-    return { names: [...names], rows };
-  };
-  const wide = tableWith(fieldsOfValue);
-  const { names, rows } = wide.names.length > COLUMNS_MAX ? tableWith((_, value) => new Map([['value', value]])) : wide;
+  const namesIn = (rows: readonly ReadonlyMap<string, unknown>[]) => [
+    ...new Set(rows.flatMap((one) => [...one.keys()])),
+  ];
+  const wide = fieldsOfValues(entries.map(({ key, state }) => ({ key, value: state })));
+  const rows = namesIn(wide).length > COLUMNS_MAX ? entries.map(({ state }) => new Map([['value', state]])) : wide;
+  const names = namesIn(rows);
+  const marks = entries.some(({ partial }) => partial) ? ['partial'] : [];
+  // A value's field makes way for a column of the table's own.
+  const freeName = (name: string): string => (names.includes(name) ? freeName(`value.${name}`) : name);
   return [
-    csvLine(['key', ...names.map((name) => (name === 'key' ? 'value.key' : name))]),
-    ...rows.map(({ key, fields }) => csvLine([key, ...names.map((name) => fields.get(name))])),
+    csvLine(['key', ...names.map((name) => (['key', ...marks].includes(name) ? freeName(name) : name)), ...marks]),
+    ...entries.map(({ key, partial }, at) =>
+      csvLine([key, ...names.map((name) => rows[at]?.get(name)), ...marks.map(() => partial)]),
+    ),
   ];
 }
 

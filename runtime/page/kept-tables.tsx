@@ -7,16 +7,17 @@ import { Opener } from './action.js';
 import { BackfillForm, BackfillStatus, isBackfilling } from './backfill.js';
 import { WindowsChart } from './chart.js';
 import { CsvExport } from './kept-export.js';
-import { columnsOf, fieldsOfValue, isRecord, type Order, Values } from './kept-values.js';
+import { columnsOf, fieldsOfValues, isRecord, type Order, Values } from './kept-values.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
 import { useAnswer, useSettled } from './requests.js';
-import { linkTo, useAddress, type ViewProps } from './route.js';
+import { linkHere, linkTo, useAddress, type ViewProps } from './route.js';
 import { tableNameOf } from './table-links.js';
 import { Badge, boundText, countText, Field, Instant, Pending } from './widgets.js';
 
 const KEYS_SHOWN = 10;
 const WINDOWS_SHOWN = 100;
+const WHOLE_VALUE = 'value';
 const REFRESH_MS = 1000;
 /** A sorted page reads all keys, so a large table refreshes less often. */
 const SORTED_KEYS_PER_MS = 50;
@@ -44,7 +45,14 @@ export function KeptTables({ pipeline, params, refresh }: KeptTablesProps): JSX.
           {tables.map((one) => (
             <li key={one.name}>
               <a
-                href={linkTo('pipelines', { ...params, prefix, table: one.name })}
+                href={linkTo('pipelines', {
+                  ...params,
+                  prefix,
+                  table: one.name,
+                  sort: null,
+                  keyPage: null,
+                  windowPage: null,
+                })}
                 aria-current={one === chosen || undefined}
               >
                 {one.name || name}
@@ -87,32 +95,34 @@ interface LiveTableProps {
 }
 
 function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.Element {
-  const [order, setOrder] = useState<Order & { readonly orderBy?: string | true }>({ field: null, reverse: false });
-  const { orderBy, reverse } = order;
+  const [sort, setSort] = useAddress('sort');
+  const { orderBy, ...order } = orderIn(sort);
+  const { reverse } = order;
   const keys = useAnswer<number>('keys.count', { pipeline: table }, { everyMs: REFRESH_MS }).answer;
   const everyMs = Math.max(REFRESH_MS, orderBy === undefined ? 0 : (keys ?? 0) / SORTED_KEYS_PER_MS);
   const { items, isFirst, problem, pager } = usePages<Marked & { readonly key: string; readonly state?: unknown }>(
     'keys.states',
     { pipeline: table, prefix, limit: KEYS_SHOWN, orderBy, reverse },
-    { everyMs },
+    { everyMs, address: 'keyPage' },
   );
   const onOrder = (next: Order): void => {
-    const isWholeValue = next.field === 'value' && items?.some(({ state }) => !isRecord(state));
-    setOrder(next.field === null ? next : { ...next, orderBy: isWholeValue || next.field });
+    const isWholeValue = next.field === WHOLE_VALUE && items?.some(({ state }) => !isRecord(state));
+    setSort(`${next.reverse ? '-' : ''}${isWholeValue ? WHOLE_VALUE : next.field === null ? '' : `.${next.field}`}`);
   };
   const charted = params.key ?? items?.[0]?.key;
   const headOf = (key: string) =>
     hasHistory ? (
-      <a href={linkTo('pipelines', { ...params, prefix, key })} aria-current={key === charted || undefined}>
+      <a href={linkHere({ key, windowPage: null })} aria-current={key === charted || undefined}>
         {key}
       </a>
     ) : (
       <KeyLink name={key} />
     );
-  const rows = items?.map(({ key, state, partial }) => ({
+  const fields = fieldsOfValues(items?.map(({ key, state }) => ({ key, value: state })) ?? []);
+  const rows = items?.map(({ key, partial }, at) => ({
     id: key,
     head: withMark(headOf(key), { partial }),
-    fields: fieldsOfValue(key, state),
+    fields: fields[at] ?? new Map(),
   }));
   const empty = prefix === '' ? 'No key has a value.' : 'No key begins with this.';
   return (
@@ -140,17 +150,29 @@ function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.E
   );
 }
 
+/** The address has `.total` for a field, `value` for a value without fields, or nothing for the key. A `-` in front reverses it. */
+function orderIn(sort: string): Order & { readonly orderBy?: string | true } {
+  const reverse = sort.startsWith('-');
+  const by = sort.slice(Number(reverse));
+  if (by === WHOLE_VALUE) return { field: WHOLE_VALUE, reverse, orderBy: true };
+  if (!by.startsWith('.')) return { field: null, reverse };
+  // The process looks for a field with that very name first.
+  return { field: by.slice(1), reverse, orderBy: by.slice(1).replace(/^"(.*\..*)"$/, '$1') };
+}
+
 function KeyHistory({ table, name: key }: { readonly table: string; readonly name: string }): JSX.Element {
   const request = { pipeline: table, key, limit: WINDOWS_SHOWN, reverse: true };
   const { items, isFirst, problem, pager } = usePages<Marked & { readonly name: string; readonly value: unknown }>(
     'keys.history',
     request,
+    { address: 'windowPage' },
   );
   const [wantsList, setWantsList] = useState(false);
-  const rows = (items ?? []).map(({ name, value, partial }) => {
+  const fields = fieldsOfValues(items?.map(({ value }) => ({ key, value })) ?? []);
+  const rows = (items ?? []).map(({ name, partial }, at) => {
     const [startMs = 0] = name.split('/').map(Date.parse);
     const head = withMark(<Instant ms={startMs} textOf={boundText} />, { partial });
-    return { id: name, startMs, head, fields: fieldsOfValue(key, value) };
+    return { id: name, startMs, head, fields: fields[at] ?? new Map() };
   });
   const charted = columnsOf(rows).numeric.filter((field) => field !== 'revision');
   const partials = items?.filter(({ partial }) => partial).length ?? 0;

@@ -2,14 +2,14 @@
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { boundText, Instant, type Sorting, Table } from './widgets.js';
+import { boundText, Instant, msOfTime, type Sorting, Table } from './widgets.js';
 
 const COLUMNS_MAX = 24;
 const PLACES_SHOWN = 3;
 const CHARS_MAX = 200;
 /** A window adds these to the user's fields. They come last. */
 const OF_WINDOW = ['start', 'end', 'final', 'revision'];
-const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z$/;
+const ZONE = new Intl.DateTimeFormat(undefined, { timeZoneName: 'short' });
 
 type Fields = ReadonlyMap<string, unknown>;
 
@@ -20,17 +20,35 @@ export interface ValueRow {
   readonly fields: Fields;
 }
 
-/** A nested object gives fields such as `value.sum`. What is no object has the one field `value`. */
-export function fieldsOfValue(key: string, value: unknown): Fields {
-  if (!isRecord(value)) return new Map(value === undefined ? [] : [['value', value]]);
-  const fields = new Map<string, unknown>();
-  for (const [name, field] of Object.entries(value)) {
+type Field = readonly [path: readonly string[], value: unknown];
+
+/**
+ * The fields of each value. A nested object gives fields such as `value.sum`, and what is no object has the one field `value`.
+ * If a field's own name is `value.sum` too, that one gets quotes.
+ */
+export function fieldsOfValues(
+  values: readonly { readonly key: string; readonly value: unknown }[],
+): readonly Fields[] {
+  const all = values.map(({ key, value }) =>
+    fieldsIn(value).filter(([path, one]) => path.join() !== 'key' || one !== key),
+  );
+  const quoted = (path: readonly string[]) =>
+    path.map((part) => (/[."]/.test(part) ? JSON.stringify(part) : part)).join('.');
+  const meanings = new Map<string, Set<string>>();
+  for (const [path] of all.flat())
+    meanings.set(path.join('.'), (meanings.get(path.join('.')) ?? new Set<string>()).add(quoted(path)));
+  const nameOf = (path: readonly string[]) =>
+    meanings.get(path.join('.'))?.size === 1 ? path.join('.') : quoted(path);
+  return all.map((fields) => new Map(fields.map(([path, value]) => [nameOf(path), value])));
+}
+
+function fieldsIn(value: unknown): readonly Field[] {
+  if (!isRecord(value)) return value === undefined ? [] : [[['value'], value]];
+  return Object.entries(value).flatMap(([name, field]): readonly Field[] => {
     const inner = isRecord(field) ? Object.entries(field) : [];
-    if (inner.length === 0 || inner.length > COLUMNS_MAX / 2) fields.set(name, field);
-    else for (const [part, one] of inner) fields.set(`${name}.${part}`, one);
-  }
-  if (fields.get('key') === key) fields.delete('key');
-  return fields;
+    if (inner.length === 0 || inner.length > COLUMNS_MAX / 2) return [[[name], field]];
+    return inner.map(([part, one]) => [[name, part], one]);
+  });
 }
 
 export function columnsOf(rows: readonly ValueRow[]) {
@@ -74,7 +92,7 @@ export function Values({ caption, head, rows, empty, sorted }: ValuesProps): JSX
         heads={[head, ...names]}
         numbers={numeric.map((name) => 1 + names.indexOf(name))}
         keys={rows.map(({ id }) => id)}
-        rows={rows.map((row) => [row.head, ...names.map((name) => cellOf(row.fields.get(name)))])}
+        rows={rows.map((row) => [row.head, ...names.map((name) => cellOf(name, row.fields.get(name)))])}
         empty={empty}
         {...(sorting && { sorting })}
       />
@@ -83,12 +101,18 @@ export function Values({ caption, head, rows, empty, sorted }: ValuesProps): JSX
   );
 }
 
-function cellOf(value: unknown): ComponentChildren {
+function cellOf(name: string, value: unknown): ComponentChildren {
   if (value === undefined || value === null) return <span class="quiet">–</span>;
   if (typeof value === 'number') return String(value);
   if (isRanking(value)) return <Ranking places={value} />;
-  const ms = typeof value === 'string' && ISO_TIME.test(value) ? Date.parse(value) : Number.NaN;
-  return Number.isNaN(ms) ? <Cut value={value} /> : <Instant ms={ms} textOf={boundText} />;
+  // Other text is the user's, and stays as it is.
+  const ms = (name === 'start' || name === 'end') && String(value).endsWith('Z') ? msOfTime(value) : null;
+  return ms === null ? <Cut value={value} /> : <Instant ms={ms} textOf={withZone} />;
+}
+
+function withZone(ms: number): string {
+  const zone = ZONE.formatToParts(ms).find(({ type }) => type === 'timeZoneName');
+  return `${boundText(ms)} ${zone?.value}`;
 }
 
 function Cut({ value }: { readonly value: unknown }): JSX.Element {

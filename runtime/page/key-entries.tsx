@@ -15,7 +15,9 @@ export function Entries({ pipeline, name: key }: { readonly pipeline: string; re
   const [order, setOrder] = useState(ASCENDING);
   const [opened, setOpened] = useState<string | null>(null);
   const params = { pipeline, key, prefix: useSettled(typed), reverse: order === DESCENDING, limit: PAGE };
-  const { items, isFirst, problem, pager } = usePages<EntryPreview>('keys.entries', params);
+  const { items, isFirst, problem, pager } = usePages<EntryPreview>('keys.entries', params, {
+    address: `entries.${pipeline}`,
+  });
   return (
     <section class="block" aria-label={`Entries in ${pipeline}`}>
       <h4>Entries</h4>

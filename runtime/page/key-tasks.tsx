@@ -28,7 +28,7 @@ export function Tasks({ pipeline, name: key, areSteps, isJob }: TasksProps): JSX
   const { items, problem, again, pager } = usePages<KeyTask>(
     'keys.tasks',
     { pipeline, key, limit: PAGE },
-    { everyMs: 1000 },
+    { everyMs: 1000, address: `tasks.${pipeline}` },
   );
   const nameOf = areSteps ? stepOf : String;
   const abort = (id: string) => (send: Send) => send('keys.abortTask', { pipeline, key, id }).then(again);
@@ -60,9 +60,7 @@ export function Tasks({ pipeline, name: key, areSteps, isJob }: TasksProps): JSX
               {!isAborted && (status === 'running' || status === 'waiting') && (
                 <Repair label="Abort" kind="danger" act={abort(id)}>
                   {!isJob && (areSteps ? 'Step ' : 'Task ')}
-                  <b>{shown}</b> ends as cancelled, and its result is discarded.
-                  {areSteps &&
-                    (isJob ? ' It counts as failed.' : ' It fails, which may fail the run and undo its steps.')}
+                  <b>{shown}</b> is aborted, and its result is discarded. {endOf(task, { areSteps, isJob })}
                   {request !== undefined &&
                     (isChild ? ' Its child is cancelled first.' : ' Its request may still be handled.')}
                 </Repair>
@@ -74,6 +72,13 @@ export function Tasks({ pipeline, name: key, areSteps, isJob }: TasksProps): JSX
       {pager}
     </section>
   );
+}
+
+function endOf({ request }: KeyTask, { areSteps, isJob }: Pick<TasksProps, 'areSteps' | 'isJob'>): string {
+  if (isJob) return 'The job ends as failed, without a further attempt.';
+  if (!areSteps) return 'The task ends as cancelled.';
+  if (request !== undefined) return 'It fails, which may fail the run and undo its steps.';
+  return 'The run is then held until you retry or cancel it, unless its code lets this step fail.';
 }
 
 /** `ship#child1` is the task of the first child named `ship`. */

@@ -9,6 +9,7 @@ import type { ShownLetter } from '#runtime/app/api/requests/letter-requests.js';
 import { Repair, type Send } from './action.js';
 import { cancelEvent, changeLetter, releaseEvent } from './event-repairs.js';
 import { Icon } from './icons.js';
+import { useAllLetters } from './key-letters.js';
 import { HeldByOperators } from './key-operators.js';
 import { Part } from './key-part.js';
 import { Erase } from './key-repairs.js';
@@ -59,12 +60,13 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   const newest = usePieces<TimelineEntry>('keys.timeline', { key, limit: PAGE }, LIVE);
   const pipeline = only === ALL ? undefined : only;
   const chosen = usePieces<TimelineEntry>('keys.timeline', { key, limit, before, pipeline }, LIVE);
-  const problem = <Problem text={report.problem ?? newest.problem ?? chosen.problem} />;
+  const cards = dashboard?.pipelines ?? [];
+  const { parts, ...letters } = useAllLetters(key, report.answer?.parts ?? [], cards);
+  const problem = <Problem text={report.problem ?? newest.problem ?? chosen.problem ?? letters.problem} />;
   if (report.answer === null || newest.answer === null || chosen.answer === null)
     return (report.problem ?? newest.problem ?? chosen.problem) === null ? <Loading /> : problem;
-  const { parts, keepMs } = report.answer;
+  const { keepMs } = report.answer;
   const names = parts.map((part) => part.pipeline);
-  const cards = dashboard?.pipelines ?? [];
   const present = newest.answer.filter(({ cursor }) => cursor === undefined);
   const past = chosen.answer.filter(({ cursor }) => cursor !== undefined);
   const last = newest.answer.findLast(({ cursor }) => cursor !== undefined);
@@ -78,7 +80,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   const older = (): void => (limit < LIMIT_MAX ? setLimit(Math.min(LIMIT_MAX, 2 * limit)) : setBefore(past[0]?.cursor));
   return (
     <div class="key-screen">
-      <Heading title={key} badge={<Verdict present={present} parts={own} />}>
+      <Heading title={key} badge={dashboard !== null && letters.isWhole && <Verdict present={present} parts={own} />}>
         <Erase name={key} all={[...new Set(names.map((name) => name.split('/')[0] ?? name))]} />
       </Heading>
       <p class="subtitle">
@@ -86,7 +88,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
         {last !== undefined && ` · last active ${distanceText(last.atMs)}`}
       </p>
       {problem}
-      <Attention name={key} present={present} parts={own} cards={cards} />
+      <Attention name={key} present={present} parts={own} cards={cards} onRepair={letters.again} />
       <KeysOfTenant name={key} />
       <div class={`key-columns ${hasRun ? 'with-run' : ''}`}>
         <section aria-label="Timeline" hidden={hasRun && keepMs === 0 && chosen.answer.length === 0}>
@@ -188,8 +190,10 @@ function Verdict({ present, parts }: KeyFacts): JSX.Element | null {
 }
 
 /** Why the key waits in each pipeline, its label `problem`, and its dead letters. */
-function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCard[] }): JSX.Element | null {
-  const { name: key, present, parts, cards } = props;
+function Attention(
+  props: KeyFacts & { name: string; cards: readonly PipelineCard[]; onRepair: () => void },
+): JSX.Element | null {
+  const { name: key, present, parts, cards, onRepair } = props;
   const items = parts.flatMap(({ pipeline, letters, labels, run }) => {
     const first = present.find((entry) => entry.pipeline === pipeline);
     const card = cards.find(({ name }) => name === pipeline);
@@ -204,7 +208,7 @@ function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCar
       ...warning('New events wait', first === undefined ? holdUp : undefined),
       ...warning('Its tenant has a backlog', ofTenant),
       ...warning('Problem', run?.phase === 'held' ? undefined : labels?.problem),
-      ...letters.map((shown) => <Letter key={shown.id} {...{ pipeline, shown }} isOfRun={run !== null} />),
+      ...letters.map((shown) => <Letter key={shown.id} {...{ pipeline, shown, onRepair }} isOfRun={run !== null} />),
     ];
   });
   return items.length === 0 ? null : (
@@ -265,9 +269,10 @@ interface LetterProps {
   readonly pipeline: string;
   readonly shown: ShownLetter;
   readonly isOfRun: boolean;
+  readonly onRepair: () => void;
 }
 
-function Letter({ pipeline, shown: { id, letter, detail }, isOfRun }: LetterProps): JSX.Element {
+function Letter({ pipeline, shown: { id, letter, detail }, isOfRun, onRepair }: LetterProps): JSX.Element {
   const { type } = fieldsOf(letter.event);
   const { attempts } = letter;
   const own = OWN_EVENTS.get(String(type));
@@ -279,10 +284,14 @@ function Letter({ pipeline, shown: { id, letter, detail }, isOfRun }: LetterProp
       title={`${what} failed after ${countText(attempts, 'attempt')}`}
       detail={detail}
     >
-      <Repair label="Redrive" act={(send) => changeLetter(send, 'redrive', { pipeline, id })}>
+      <Repair label="Redrive" act={(send) => changeLetter(send, 'redrive', { pipeline, id }).then(onRepair)}>
         {pipeline} handles this event again, with the state that the key has now.
       </Repair>
-      <Repair label="Discard" kind="danger" act={(send) => changeLetter(send, 'discard', { pipeline, id })}>
+      <Repair
+        label="Discard"
+        kind="danger"
+        act={(send) => changeLetter(send, 'discard', { pipeline, id }).then(onRepair)}
+      >
         This permanently removes the dead letter.
       </Repair>
     </Item>

@@ -10,12 +10,25 @@ import { KeyLink } from './key-search.js';
 import { parseData } from './publish.js';
 import { useAnswer, usePieces, useSettled } from './requests.js';
 import { useAddress, type ViewProps } from './route.js';
-import { countText, Field, Heading, Instant, Loading, Pending, Problem, Text, TextArea, When } from './widgets.js';
+import {
+  countText,
+  Field,
+  Heading,
+  Instant,
+  Loading,
+  msOfTime,
+  Pending,
+  Problem,
+  Text,
+  TextArea,
+  When,
+} from './widgets.js';
 
 const SHOWN = 200;
 /** Each request passes over the letters that it does not name. So a long list takes larger steps, and not more of them. */
 const STEPS = { count: 10, lettersMin: 100, lettersMax: 20_000 };
 const EVERY_MS = 2000;
+const SEARCH_CHARS_MAX = 200;
 const VERBS = {
   redrive: {
     label: 'Redrive',
@@ -37,13 +50,21 @@ export function LettersView({ dashboard }: ViewProps): JSX.Element {
   const pipeline = chosen || ((all.find(({ letters }) => letters > 0) ?? all[0])?.name ?? '');
   // The choice must not move on when the last dead letter of this pipeline leaves.
   useEffect(() => setChosen(pipeline), [chosen, pipeline]);
+  const withCount = (name: string): string =>
+    `${name} (${all.find((one) => one.name === name)?.letters.toLocaleString()})`;
   return (
     <>
       <Heading title="Dead letters" />
       {pipeline === '' && (dashboard === null ? <Loading /> : <p class="quiet">There are no pipelines.</p>)}
       {pipeline !== '' && (
         <Letters key={pipeline} pipeline={pipeline}>
-          <Field label="Pipeline" value={pipeline} onValue={setChosen} list={all.map(({ name }) => name)} />
+          <Field
+            label="Pipeline"
+            value={pipeline}
+            onValue={setChosen}
+            list={all.map(({ name }) => name)}
+            labelOf={withCount}
+          />
         </Letters>
       )}
     </>
@@ -54,28 +75,32 @@ export function LettersView({ dashboard }: ViewProps): JSX.Element {
 export function Letters({ pipeline, children }: { pipeline: string; children?: ComponentChildren }): JSX.Element {
   const [type, setType] = useAddress('type');
   const [key, setKey] = useAddress('eventKey');
-  const [cause, setCause] = useAddress('cause');
-  const typed = JSON.stringify({ type: type || undefined, key: key || undefined, cause: cause || undefined });
-  const filter: Params = JSON.parse(useSettled(typed));
+  const [search, setSearch] = useAddress('search');
+  const typed = JSON.stringify({
+    filter: { type: type || undefined, key: key || undefined },
+    search: search || undefined,
+  });
+  const selection: Params = JSON.parse(useSettled(typed));
   // A list reads all open letters, so a long one is repeated less often.
   const [everyMs, setEveryMs] = useState(EVERY_MS);
   const { answer, problem, isLoading, again } = usePieces<LettersPiece>(
     'letters.list',
-    { pipeline, filter, limit: SHOWN },
+    { pipeline, ...selection, limit: SHOWN, countCauses: true },
     { everyMs },
   );
   const { matched = 0, examined = 0 } = answer?.find((piece) => piece.type === 'report') ?? {};
   useEffect(() => setEveryMs(EVERY_MS + examined), [examined]);
   const letters = answer?.filter((piece) => piece.type === 'letter') ?? [];
-  const isCurrent = !isLoading && typed === JSON.stringify(filter);
-  const bulk = { pipeline, filter, listed: matched === letters.length ? letters.map(({ id }) => id) : null };
+  const isCurrent = !isLoading && typed === JSON.stringify(selection);
+  const { causes = [] } = answer?.find((piece) => piece.type === 'causes') ?? {};
+  const bulk = { pipeline, selection, listed: matched === letters.length ? letters.map(({ id }) => id) : null };
   return (
     <>
       <div class="form">
         {children}
         <Field label="Type" type="search" value={type} onValue={setType} />
         <Field label="Key" type="search" value={key} onValue={setKey} />
-        <Field label="Error contains" type="search" value={cause} onValue={setCause} />
+        <Field label="Search" type="search" placeholder="Error or event" value={search} onValue={setSearch} />
         <button type="button" onClick={again}>
           Refresh
         </button>
@@ -101,6 +126,18 @@ export function Letters({ pipeline, children }: { pipeline: string; children?: C
           ))}
         </div>
       </div>
+      {causes.length > 1 && causes.some(({ count }) => count > 1) && (
+        <ul class="card list causes" aria-label="Most frequent errors">
+          {causes.map(({ detail, count }) => (
+            <li key={detail}>
+              <b>{count.toLocaleString()}</b>
+              <button type="button" class="link" onClick={() => setSearch(detail.slice(0, SEARCH_CHARS_MAX))}>
+                {detail}
+              </button>
+            </li>
+          ))}
+        </ul>
+      )}
       <ol class="card letters" aria-label="Dead letters">
         {letters.map((shown, at) => (
           // Equal letters have the same id.
@@ -120,12 +157,18 @@ interface BulkProps {
 }
 
 /** @param listed  null if the list is too short for all that match */
-function Selected({ listed, ...props }: BulkProps & { filter: Params; listed: readonly string[] | null }): JSX.Element {
+function Selected({
+  listed,
+  ...props
+}: BulkProps & { selection: Params; listed: readonly string[] | null }): JSX.Element {
   return listed === null ? <Counted {...props} /> : <Bulk {...props} ids={listed} />;
 }
 
-function Counted({ filter, ...props }: BulkProps & { readonly filter: Params }): JSX.Element {
-  const { answer, problem } = useAnswer<readonly string[]>('letters.select', { pipeline: props.pipeline, filter });
+function Counted({ selection, ...props }: BulkProps & { readonly selection: Params }): JSX.Element {
+  const { answer, problem } = useAnswer<readonly string[]>('letters.select', {
+    pipeline: props.pipeline,
+    ...selection,
+  });
   return answer === null ? <Pending answer={answer} problem={problem} /> : <Bulk {...props} ids={answer} />;
 }
 
@@ -165,7 +208,7 @@ function Letter({ pipeline, shown: { id, letter, detail }, onDone }: LetterProps
   const { event, cause, attempts, time } = letter;
   const [draft, setDraft] = useState<string | null>(null);
   const fields: Partial<Record<string, unknown>> = typeof event === 'object' && event !== null ? { ...event } : {};
-  const ownMs = Date.parse(String(fields.time));
+  const ownMs = msOfTime(fields.time);
   const text = JSON.stringify(event ?? null, null, 2);
   const act =
     (verb: LetterVerb) =>
@@ -179,7 +222,7 @@ function Letter({ pipeline, shown: { id, letter, detail }, onDone }: LetterProps
       <summary>
         <When ms={Date.parse(time)} /> <b>{String(fields.type ?? 'no event')}</b>{' '}
         <span>{String(fields.partitionkey ?? '')}</span> <span class="problem">{detail}</span>
-        {!Number.isNaN(ownMs) && (
+        {ownMs !== null && (
           <small>
             event time <Instant ms={ownMs} />
           </small>

@@ -12,7 +12,7 @@ import { LogView, ReplicasView } from './process.js';
 import { useAnswer } from './requests.js';
 import { linkTo, useRoute, type ViewProps } from './route.js';
 import { TopicsView } from './topics.js';
-import { Heading, Loading, Problem } from './widgets.js';
+import { Heading, ignoreStrayClicks, Loading, Problem } from './widgets.js';
 
 interface ViewEntry {
   readonly name: IconName;
@@ -140,5 +140,6 @@ function NotFound(): JSX.Element {
 const place = document.getElementById('page');
 if (place !== null) {
   place.textContent = '';
+  ignoreStrayClicks();
   render(<Page />, place);
 }

@@ -31,7 +31,7 @@ interface PipelineTableProps {
 export function PipelineTable({ caption, subject, heads, rows }: PipelineTableProps): JSX.Element | null {
   const [filter, setFilter] = useAddress(`find${subject}`);
   const [rowsMax, setRowsMax] = useState(FIRST_ROWS);
-  const sorting = useSorting();
+  const sorting = useSorting(`sort${subject}`, [subject, 'Health', ...heads]);
   if (rows.length === 0) return null;
   const found = rows.filter(({ card }) => card.name.toLowerCase().includes(filter.trim().toLowerCase()));
   const sign = sorting.order === 'ascending' ? 1 : -1;
@@ -82,12 +82,15 @@ function cellsOf({ card, note, figures }: PipelineRow): readonly ComponentChildr
 }
 
 /** The first click on a figure puts the largest first, and the second one reverses that. */
-function useSorting(): Sorting {
-  const [{ column, isAscending }, set] = useState({ column: HEALTH, isAscending: true });
+function useSorting(address: string, heads: readonly string[]): Sorting {
+  const [sort, setSort] = useAddress(address);
+  const isAscending = !sort.startsWith('-');
+  const found = heads.indexOf(sort.replace(/^-/, ''));
+  const column = found < 0 ? HEALTH : found;
   return {
     column,
     order: isAscending ? 'ascending' : 'descending',
-    onColumn: (next) => set({ column: next, isAscending: next === column ? !isAscending : next < FIGURES }),
+    onColumn: (next) => setSort(`${(next === column ? isAscending : next >= FIGURES) ? '-' : ''}${heads[next]}`),
   };
 }
 

@@ -33,7 +33,6 @@ import {
 
 const PARENT = { title: 'Pipelines', href: linkTo('pipelines') };
 /** The process keeps this many dead letters in memory, and counts no further. */
-const LETTERS_MAX = 1000;
 
 export function PipelineView({ dashboard, ...props }: ViewProps): JSX.Element {
   return dashboard === null ? <Loading /> : <OnePipeline dashboard={dashboard} {...props} />;
@@ -100,10 +99,6 @@ function RunTiles({ pipeline }: { readonly pipeline: string }): JSX.Element {
   ) : (
     <PhaseTiles overview={answer[0]} />
   );
-}
-
-function lettersText({ letters }: PipelineCard): string {
-  return `${letters.toLocaleString()}${letters >= LETTERS_MAX ? '+' : ''}`;
 }
 
 function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: PipelineCard }): JSX.Element {
@@ -219,7 +214,7 @@ function Tabs({
     ...(tenants === undefined ? [] : Object.entries({ tenants: tenants.length })),
     ...(isReader(pipeline) ? eventTabs : []),
     ...(parked > 0 || params.tab === 'parked' ? Object.entries({ parked }) : []),
-    ['failed', lettersText(pipeline)] as const,
+    ['failed', pipeline.letters.toLocaleString()] as const,
     ...(problems > 0 || params.tab === 'problems' ? Object.entries({ problems }) : []),
     ...(hasState ? Object.entries({ state: pipeline.keys }) : []),
   ];

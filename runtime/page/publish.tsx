@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Action, type Send } from './action.js';
+import { parseTyped } from './api.js';
 import { Field, TextArea } from './widgets.js';
 
 const EMPTY = { type: '', key: '', id: '', notBefore: '', format: 'JSON', data: '' };
@@ -15,7 +16,11 @@ export function Publish({ topic, onDone }: { readonly topic: string; readonly on
     onValue: (value: string) => setDraft((before) => ({ ...before, [name]: value })),
   });
   const publish = async (send: Send): Promise<void> => {
-    await send('events.produce', { topic, events: [eventOf(draft)] });
+    const { duplicates } = await send<{ readonly duplicates: number }>('events.produce', {
+      topic,
+      events: [eventOf(draft)],
+    });
+    if (duplicates > 0) throw new Error(`Nothing was published: ${topic} has dropped this ID as a duplicate.`);
     onDone();
   };
   return (
@@ -53,9 +58,9 @@ function eventOf({ type, key, id, notBefore, format, data }: Draft): object {
 export function parseData(text: string): unknown {
   let data: unknown;
   try {
-    data = JSON.parse(text);
+    data = parseTyped(text);
   } catch (error) {
-    throw new Error(`The data is not valid JSON: ${error instanceof Error ? error.message : error}`);
+    throw error instanceof SyntaxError ? new Error(`The data is not valid JSON: ${error.message}`) : error;
   }
   // Such a number is usually an ID, and rounding it would go unnoticed.
   const digits = text.replace(/"(?:[^"\\]|\\.)*"/g, '').match(/(?<![\d.])\d{16,}(?![\d.eE])/g);

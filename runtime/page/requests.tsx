@@ -33,7 +33,8 @@ export function usePieces<Piece>(name: string, params: Params, { everyMs = 0 } =
   return useLoaded(`${name} ${JSON.stringify(params)}`, load, everyMs);
 }
 
-function useLoaded<Answer>(
+/** As `useAnswer`, for any function. Another `key` loads again. */
+export function useLoaded<Answer>(
   key: string,
   load: (signal: AbortSignal) => Promise<Answer>,
   everyMs: number,

@@ -27,6 +27,12 @@ export function linkTo(
   return `#/${view}${query === '' ? '' : `?${query}`}`;
 }
 
+/** The present address with these parameters. It also has those that `useAddress` has set. */
+export function linkHere(params: Parameters<typeof linkTo>[1]): string {
+  const { view, params: present } = readRoute();
+  return linkTo(view, { ...present, ...params });
+}
+
 export function go(view: string, params: Parameters<typeof linkTo>[1] = {}): void {
   location.hash = linkTo(view, params);
 }
@@ -41,13 +47,12 @@ export function useRoute(): Route {
   return route;
 }
 
-/** A search that the address keeps, so that it is still there when you come back. It adds no entry to the history. */
+/** A search, a sort or a page that the address keeps, so that it is still there when you come back. It adds no entry to the history. */
 export function useAddress(name: string): readonly [value: string, set: (value: string) => void] {
   const route = useRoute();
   const [typed, setTyped] = useState({ route, value: null as string | null });
   const set = (value: string): void => {
-    const { view, params } = readRoute();
-    history.replaceState(null, '', linkTo(view, { ...params, [name]: value }));
+    history.replaceState(null, '', linkHere({ [name]: value }));
     setTyped({ route, value });
   };
   return [(typed.route === route ? typed.value : null) ?? route.params[name] ?? '', set];

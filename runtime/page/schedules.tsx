@@ -25,9 +25,10 @@ export function SchedulesView({ dashboard }: ViewProps): JSX.Element {
       {answer !== null && (
         <Table
           caption="Schedules"
+          stacks
           heads={['Pipeline', 'Key', 'Schedule', 'Time zone', 'Last result', 'Next runs']}
           empty="No pipeline has a schedule."
-          rows={answer.map(({ pipeline, key, schedule, timezone, due }) => [
+          rows={answer.map(({ pipeline, key, schedule, timezone, due, isPaused }) => [
             <a key="pipeline" href={linkTo('pipelines', { name: pipeline })}>
               {pipeline}
             </a>,
@@ -39,13 +40,19 @@ export function SchedulesView({ dashboard }: ViewProps): JSX.Element {
               card={dashboard?.pipelines.find(({ name }) => name === pipeline)}
               name={key}
             />,
-            due.length === 0
-              ? 'never again'
-              : due.slice(0, NEXT_STARTS_MAX).map((ms) => (
-                  <div key={ms}>
-                    <When ms={ms} />
-                  </div>
-                )),
+            isPaused ? (
+              <Badge key="paused" tone="warn">
+                Paused
+              </Badge>
+            ) : due.length === 0 ? (
+              'never again'
+            ) : (
+              due.slice(0, NEXT_STARTS_MAX).map((ms) => (
+                <div key={ms}>
+                  <When ms={ms} />
+                </div>
+              ))
+            ),
           ])}
         />
       )}
@@ -67,7 +74,11 @@ function LastResult({ card, name }: { card: PipelineCard | undefined; name: stri
 
 function LastRun({ pipeline, name }: { pipeline: string; name: string | undefined }): JSX.Element {
   const request = name === undefined ? 'runs.newest' : 'runs.byKey';
-  const { items, problem } = usePages<ListedRun>(request, { pipeline, prefix: name, limit: 1 }, REPEAT);
+  const { items, problem } = usePages<ListedRun>(
+    request,
+    { pipeline, prefix: name, limit: 1 },
+    { ...REPEAT, address: 'runPage' },
+  );
   if (items === null) return <Pending answer={items} problem={problem} />;
   const run = items.find(({ key }) => key === (name ?? key));
   if (run === undefined) return <span class="quiet">No stored run</span>;
@@ -97,10 +108,10 @@ export function NextStarts({ pipeline }: { readonly pipeline: string }): JSX.Ele
   if (own.length === 0) return null;
   return (
     <p class="quiet">
-      {own.slice(0, NEXT_STARTS_MAX).map(({ key, schedule, timezone, due: [nextMs] }) => (
+      {own.slice(0, NEXT_STARTS_MAX).map(({ key, schedule, timezone, due: [nextMs], isPaused }) => (
         <span key={key}>
           Schedule <code>{schedule}</code> ({timezone}) is{' '}
-          {nextMs === undefined ? 'never due again' : `due ${distanceText(nextMs)}`}.{' '}
+          {isPaused ? 'paused' : nextMs === undefined ? 'never due again' : `due ${distanceText(nextMs)}`}.{' '}
         </span>
       ))}
       {own.length > NEXT_STARTS_MAX && <a href={linkTo('schedules')}>Show all {own.length}</a>}

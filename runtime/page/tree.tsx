@@ -6,7 +6,7 @@ import { type Changes, type Children, stream } from './api.js';
 import { FoldedLock } from './lock.js';
 import { useAnswer } from './requests.js';
 import { go, linkTo, useAddress, type ViewProps } from './route.js';
-import { Badge, Button, bytesText, Field, Heading, Pending, Table, timeText, When } from './widgets.js';
+import { Badge, Button, bytesText, Field, Form, Heading, Pending, Problem, Table, timeText, When } from './widgets.js';
 import { isEphemeral, ZnodeDetails } from './znode.js';
 import { childOf } from './znode-changes.js';
 
@@ -14,10 +14,13 @@ const PAGE = 100;
 
 export function TreeView({ params }: ViewProps): JSX.Element {
   const path = params.path ?? '/';
-  const at = params.at === undefined ? null : Number(params.at);
+  const at = wholeNumberIn(params.at);
   return (
     <>
       <Heading title="Znodes" />
+      <Problem
+        text={at === null && params.at ? `${params.at} is not a time in milliseconds, so this is the present.` : null}
+      />
       <Breadcrumbs path={path} at={at} />
       <PastSlider path={path} at={at} />
       <Search key={path} path={path} />
@@ -32,6 +35,11 @@ export function TreeView({ params }: ViewProps): JSX.Element {
       {at !== null && <ChangesSince path={path} at={at} />}
     </>
   );
+}
+
+/** Null for anything else that an address may have. A date can hold 15 digits. */
+function wholeNumberIn(text = ''): number | null {
+  return /^\d{1,15}$/.test(text) ? Number(text) : null;
 }
 
 function Breadcrumbs({ path, at }: { readonly path: string; readonly at: number | null }): JSX.Element {
@@ -56,7 +64,9 @@ function Breadcrumbs({ path, at }: { readonly path: string; readonly at: number 
 }
 
 function ChildList({ path, at }: { readonly path: string; readonly at: number | null }): JSX.Element {
-  const [from, setFrom] = useState(0);
+  const [first, setFirst] = useAddress('from');
+  const from = wholeNumberIn(first) ?? 0;
+  const setFrom = (to: number): void => setFirst(to > 0 ? String(to) : '');
   const [filter, setFilter] = useAddress('filter');
   const [isUnfolded, setUnfolded] = useState(false);
   const question = { path, from, limit: PAGE, ...(at === null ? {} : { at }), ...(filter === '' ? {} : { filter }) };
@@ -98,7 +108,7 @@ function ChildList({ path, at }: { readonly path: string; readonly at: number | 
           })}
         />
       )}
-      {answer !== null && answer.matching > PAGE && (
+      {answer !== null && (answer.matching > PAGE || from > 0) && (
         <p class="pages">
           <button type="button" disabled={from === 0} onClick={() => setFrom(from - PAGE)}>
             Previous
@@ -137,10 +147,12 @@ function Search({ path }: { readonly path: string }): JSX.Element {
   return (
     <details class="search" open={isResumed}>
       <summary>Search below {path}</summary>
-      <Field label="Filter by name" type="search" value={text} onValue={setText} />
-      <Button run={search} disabled={text === ''}>
-        Search
-      </Button>
+      <Form>
+        <Field label="Filter by name" type="search" value={text} onValue={setText} />
+        <Button kind="main" run={search} disabled={text === ''}>
+          Search
+        </Button>
+      </Form>
       {found !== null && (
         <Table
           caption="Znodes that were found"

@@ -21,7 +21,7 @@ interface ButtonProps {
   readonly children: ComponentChildren;
 }
 
-/** A button that waits for its work, and shows its error beside it. For a change, use `Action`. */
+/** A button that waits for its work, and shows its error beside it. Enter presses a form's first that is not `plain`. For a change, use `Action`. */
 export function Button({ run, kind = 'plain', disabled = false, children }: ButtonProps): JSX.Element {
   const [problem, setProblem] = useState<string | null>(null);
   const [isBusy, setBusy] = useState(false);
@@ -43,12 +43,38 @@ export function Button({ run, kind = 'plain', disabled = false, children }: Butt
   };
   return (
     <>
-      <button type="button" class={kind} disabled={disabled || isBusy} onClick={onClick}>
+      <button
+        type={kind === 'plain' ? 'button' : 'submit'}
+        class={kind}
+        disabled={disabled || isBusy}
+        onClick={onClick}
+      >
         {children}
       </button>
       <Problem text={problem} />
     </>
   );
+}
+
+export function Form({ children }: { readonly children: ComponentChildren }): JSX.Element {
+  return (
+    <form noValidate onSubmit={(event) => event.preventDefault()}>
+      {children}
+    </form>
+  );
+}
+
+/** The first click of a double click may open or close a dialog. The second must not press what has come under the pointer. */
+export function ignoreStrayClicks(): void {
+  let pressed: EventTarget | null = null;
+  const check = (event: MouseEvent): void => {
+    if (event.detail <= 1) pressed = event.target;
+    else if (event.target !== pressed) {
+      event.preventDefault();
+      event.stopPropagation();
+    }
+  };
+  for (const type of ['mousedown', 'click'] as const) addEventListener(type, check, { capture: true });
 }
 
 type Cell = ComponentChildren;
@@ -65,6 +91,8 @@ export interface TableProps {
   readonly keys?: readonly string[];
   /** Makes the heads buttons. The caller sorts the rows. */
   readonly sorting?: Sorting;
+  /** On a phone, each row becomes a list of its cells, so that you need not scroll sideways. */
+  readonly stacks?: boolean;
 }
 
 export interface Sorting {
@@ -80,11 +108,12 @@ export function Table({
   numbers = [],
   keys,
   sorting,
+  stacks = false,
   empty = 'Nothing yet.',
 }: TableProps): JSX.Element {
   const kindOf = (column: number): string => (numbers.includes(column) ? 'number' : '');
   return (
-    <section class="table" aria-label={caption} tabIndex={0}>
+    <section class={stacks ? 'table stacks' : 'table'} aria-label={caption} tabIndex={0}>
       <table>
         <caption>{caption}</caption>
         <thead>
@@ -157,6 +186,13 @@ export function Instant({
       {textOf(ms)}
     </time>
   );
+}
+
+/** Null unless the text is a time in ISO 8601. `Date.parse` alone would turn February 30 into March 2. */
+export function msOfTime(text: unknown): number | null {
+  const [, day] = /^(\d{4}-\d\d-\d\d)T/i.exec(String(text)) ?? [];
+  const ms = Date.parse(String(text));
+  return day !== undefined && !Number.isNaN(ms) && new Date(day).toJSON()?.startsWith(day) ? ms : null;
 }
 
 /** The one format of all clocks: 24 hours, in the browser's time zone. */
@@ -331,7 +367,7 @@ export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
           ×
         </button>
       </header>
-      {children}
+      <Form>{children}</Form>
     </dialog>
   );
 }
@@ -357,12 +393,26 @@ interface FieldProps {
   readonly onValue: (value: string) => void;
   readonly type?: 'text' | 'search' | 'number' | 'datetime-local';
   readonly list?: readonly string[];
+  /** What the list shows for a value. */
+  readonly labelOf?: (value: string) => string;
   readonly placeholder?: string;
 }
 
-export function Field({ label, value, onValue, type = 'text', list, placeholder }: FieldProps): JSX.Element {
+export function Field({
+  label,
+  value,
+  onValue,
+  type = 'text',
+  list,
+  labelOf = String,
+  placeholder,
+}: FieldProps): JSX.Element {
   const id = useId();
-  const options = list?.map((one) => <option key={one}>{one}</option>);
+  const options = list?.map((one) => (
+    <option key={one} value={one}>
+      {labelOf(one)}
+    </option>
+  ));
   // The types of attributes differ by kind, and these are the same for all four.
   const kind = { type } as { readonly type: 'text' };
   return (
@@ -385,7 +435,12 @@ export function Field({ label, value, onValue, type = 'text', list, placeholder 
   );
 }
 
-export function TextArea({ label, value, onValue, placeholder }: Omit<FieldProps, 'type' | 'list'>): JSX.Element {
+export function TextArea({
+  label,
+  value,
+  onValue,
+  placeholder,
+}: Omit<FieldProps, 'type' | 'list' | 'labelOf'>): JSX.Element {
   return (
     <label class="wide">
       <span>{label}</span>

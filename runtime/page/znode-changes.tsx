@@ -17,7 +17,7 @@ export function childOf(path: string, name: string): string {
   return path === '/' ? `/${name}` : `${path}/${name}`;
 }
 
-export function targetOf({ path, stat: { version, czxid } }: Znode): Params {
+function targetOf({ path, stat: { version, czxid } }: Znode): Params {
   return { path, version, czxid };
 }
 
@@ -27,29 +27,36 @@ interface EditorProps {
   readonly onClose: () => void;
 }
 
-/** Saves only if the version has not changed. Otherwise it shows the new data first. */
-export function DataEditor({ znode, onClose }: EditorProps): JSX.Element {
-  const [draft, setDraft] = useState(znode.data ?? '');
+/** Writes over the version that you saw. If that is gone, `conflict` shows the new data, and the next write replaces that. */
+export function useOverwrite(seen: Znode) {
   const [theirs, setTheirs] = useState<Znode | null>(null);
-  const save = async (send: Send): Promise<void> => {
+  const overwrite = async (send: Send, route: string, params: Params, onDone: () => void): Promise<void> => {
     try {
-      const data = withLineEndsOf(znode.data ?? '', draft);
-      await send('znodes.write', { ...targetOf(theirs ?? znode), data }, ASKS_FIRST);
-      onClose();
+      await send(route, { ...targetOf(theirs ?? seen), ...params }, ASKS_FIRST);
+      onDone();
     } catch (error) {
       if (!(error instanceof ApiError) || error.code !== 'BAD_VERSION') throw error;
-      setTheirs(await ask<Znode>('znodes.read', { path: znode.path }));
+      setTheirs(await ask<Znode>('znodes.read', { path: seen.path }));
     }
   };
+  const conflict = theirs !== null && (
+    <>
+      <Problem text="Another client has changed this znode in the meantime. Its new data is below; confirm again to replace it." />
+      <Text label="Current data" text={theirs.data ?? ''} />
+    </>
+  );
+  return { current: theirs ?? seen, overwrite, conflict };
+}
+
+export function DataEditor({ znode, onClose }: EditorProps): JSX.Element {
+  const [draft, setDraft] = useState(znode.data ?? '');
+  const { overwrite, conflict } = useOverwrite(znode);
+  const save = (send: Send) =>
+    overwrite(send, 'znodes.write', { data: withLineEndsOf(znode.data ?? '', draft) }, onClose);
   return (
     <>
       <TextArea label={`Data of ${znode.path}`} value={draft} onValue={setDraft} />
-      {theirs !== null && (
-        <>
-          <Problem text="Another client has changed this znode in the meantime. Its new data is below; save again to replace it." />
-          <Text label="Current data" text={theirs.data ?? ''} />
-        </>
-      )}
+      {conflict}
       <Action kind="main" act={save}>
         Save
       </Action>{' '}

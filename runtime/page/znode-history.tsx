@@ -2,11 +2,11 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Repair, type Send } from './action.js';
+import { Action, Opener } from './action.js';
 import type { Znode, ZnodeValue } from './api.js';
 import { useAnswer } from './requests.js';
-import { Excerpt, Pending, Table, Text, When } from './widgets.js';
-import { targetOf } from './znode-changes.js';
+import { Pending, Table, When } from './widgets.js';
+import { useOverwrite } from './znode-changes.js';
 
 type PastValue = ZnodeValue & { readonly zxid: number };
 
@@ -19,6 +19,8 @@ interface ValuesPage {
 
 interface HistoryProps {
   readonly znode: Znode;
+  /** Grows with each change that you make, and the list then begins again with the newest value. */
+  readonly edits: number;
   readonly onChanged: () => void;
 }
 
@@ -28,7 +30,7 @@ export function ZnodeHistory(props: HistoryProps): JSX.Element {
   return (
     <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary>History</summary>
-      {isOpen && <Values {...props} />}
+      {isOpen && <Values key={props.edits} {...props} />}
     </details>
   );
 }
@@ -43,35 +45,23 @@ function Values({ znode, onChanged }: HistoryProps): JSX.Element {
     setBefore(undefined);
     again();
   };
-  const restore =
-    (zxid: number) =>
-    async (send: Send): Promise<void> => {
-      await send('znodes.restore', { ...targetOf(znode), zxid }, { asksFirst: true });
-      onChanged();
-      showNewest();
-    };
   return (
     <>
       <Table
         caption={`Values of ${path}`}
         heads={['Version', 'Written', 'Data', 'Actions']}
-        numbers={[0]}
+        stacks
         keys={answer.values.map(({ zxid }) => String(zxid))}
         rows={answer.values.map((value) => [
           value.stat.version,
           <When key="written" ms={value.stat.mtime} />,
-          <Excerpt key="data" value={value.data ?? undefined} />,
+          <PastData key="data" value={value} />,
           value.stat.mzxid === stat.mzxid ? (
             'current'
           ) : (
-            <Repair key="restore" label="Restore" act={restore(value.zxid)}>
-              <p>
-                This replaces version {stat.version} with the value of version {value.stat.version}
-                {value.encoding === 'base64' && ', shown in base64'}
-                {value.isCut && '. Only its beginning is shown'}:
-              </p>
-              <Text label="Earlier data" text={value.data ?? ''} />
-            </Repair>
+            <Opener key="restore" label="Restore" look="small">
+              {() => <Restore znode={znode} value={value} onDone={onChanged} />}
+            </Opener>
           ),
         ])}
       />
@@ -88,6 +78,36 @@ function Values({ znode, onChanged }: HistoryProps): JSX.Element {
           </button>
         )}
       </div>
+    </>
+  );
+}
+
+function PastData({ value: { data, encoding, isCut } }: { readonly value: PastValue }): JSX.Element {
+  return (
+    <div class="past-data">
+      <section tabIndex={0}>
+        <pre>{data}</pre>
+      </section>
+      {encoding === 'base64' && <small>Binary data, shown in base64. </small>}
+      {isCut && <small>Only the beginning is shown.</small>}
+    </div>
+  );
+}
+
+function Restore({ znode, value, onDone }: { znode: Znode; value: PastValue; onDone: () => void }): JSX.Element {
+  const { current, overwrite, conflict } = useOverwrite(znode);
+  return (
+    <>
+      <div class="consequence">
+        <p>
+          This replaces version {current.stat.version} with the value of version {value.stat.version}:
+        </p>
+        <PastData value={value} />
+        {conflict}
+      </div>
+      <Action kind="main" act={(send) => overwrite(send, 'znodes.restore', { zxid: value.zxid }, onDone)}>
+        Restore
+      </Action>
     </>
   );
 }

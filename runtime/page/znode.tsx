@@ -24,15 +24,20 @@ interface ZnodeView {
 export function ZnodeDetails({ path, at }: ZnodeView): JSX.Element {
   const repeat = { everyMs: at === null ? EVERY_MS : 0 };
   const { answer, problem, again } = useAnswer<Znode>('znodes.read', { path, at: at ?? undefined }, repeat);
+  const [edits, setEdits] = useState(0);
   if (answer === null) return <Pending answer={answer} problem={problem} />;
+  const onEdited = (): void => {
+    again();
+    setEdits((count) => count + 1);
+  };
   const { mzxid, pzxid, aversion } = answer.stat;
   return (
     <>
       <h2>Data</h2>
       <Problem text={problem && `This is out of date: ${problem}`} />
-      <Data znode={answer} isPast={at !== null} onChanged={again} />
+      <Data znode={answer} isPast={at !== null} onChanged={onEdited} />
       {at === null && <TreeChanges path={path} />}
-      {at === null && <ZnodeHistory znode={answer} onChanged={again} />}
+      {at === null && <ZnodeHistory znode={answer} edits={edits} onChanged={onEdited} />}
       <Numbers stat={answer.stat} />
       {answer.acl !== null && <Permissions znode={answer} onChanged={again} />}
       {at === null && <Watchers path={path} />}

@@ -100,12 +100,12 @@ changes('dead letters are found by their cause, and redriven or discarded', asyn
   await eventually(() => served.runtime.pipelines.deadLetters('orders').length === 3);
   const page = await open('letters?pipeline=orders');
   await page.getByText('3 dead letters.').waitFor();
-  await page.getByRole('searchbox', { name: 'Error contains' }).fill('for b');
+  await page.getByRole('searchbox', { name: 'Search', exact: true }).fill('for b');
   await page.getByText('1 dead letter.').waitFor();
   await page.getByRole('button', { name: 'Discard all' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Discard' }).click();
   await page.getByText('0 dead letters.').waitFor();
-  await page.getByRole('searchbox', { name: 'Error contains' }).fill('');
+  await page.getByRole('searchbox', { name: 'Search', exact: true }).fill('');
   await page.getByText('2 dead letters.').waitFor();
   writeFileSync(join(directory, 'ready'), '');
   await page.getByRole('button', { name: 'Redrive all' }).click();

@@ -175,13 +175,12 @@ t(
       assert.is(await tab.page.getByText('Needs a restart').count(), 0);
       await apply.click();
       await tab.button('Show version 2').click();
-      const lines = [
-        '- pipelines.p0.handler.concurrency: 2',
-        '+ pipelines.p0.handler.concurrency: 7',
-        '- pipelines.p1.handler.concurrency: 7',
-        '+ pipelines.p1.handler.concurrency: 2',
-      ];
-      assert.equal((await tab.page.locator('.difference').textContent())?.trim().split('\n'), lines);
+      await see('Changes since version 1');
+      const cells = await tab.page
+        .getByRole('region', { name: 'Changed settings' })
+        .getByRole('cell')
+        .allTextContents();
+      assert.is(cells.join(' '), 'pipelines.p0.handler.concurrency 2 7 pipelines.p1.handler.concurrency 7 2');
       assert.match((await runtime.liveConfig.history())[0]?.author ?? '', '"anna" at ');
       assert.is((await runtime.liveConfig.planRollback(1)).warnings, undefined);
     } finally {

@@ -136,10 +136,12 @@ export interface UnreadEvent {
 /** The error code of a task that its run no longer needs. */
 export const SKIPPED = 'step-skipped';
 
-/** What the web page needs to start a run. */
+/** What the web page needs to start a run, and to send it events. */
 export interface StartRules {
   readonly startOn: string;
   readonly input: StandardSchema | undefined;
+  /** A workflow's schema for each type of event. */
+  readonly events?: Readonly<Record<string, StandardSchema>> | undefined;
   readonly isJob: true | undefined;
   /** Whether a start replaces an ended run. */
   readonly restarts: boolean;

@@ -18,15 +18,34 @@ interface Candidate {
   readonly record?: ShownRecord;
 }
 
+/** Tests a string, which may be JSON, without regard to case. */
+export function containsText(text: string): (json: string | undefined) => boolean {
+  const wanted = text.toLowerCase();
+  // In JSON, quotes, backslashes and line ends are escaped.
+  const escaped = JSON.stringify(wanted).slice(1, -1);
+  // The page shows JSON with spaces and line ends, and the topic stores it without.
+  const compact = compacted(wanted);
+  return (json = '') => {
+    const found = json.toLowerCase();
+    return (
+      found.includes(wanted) ||
+      (escaped !== wanted && found.includes(escaped)) ||
+      (compact !== wanted && compacted(found).includes(compact))
+    );
+  };
+}
+
+function compacted(json: string): string {
+  return json.replace(/\s+/g, ' ').replace(/ ?([:,[\]{}]) ?/g, '$1');
+}
+
 export function matchesQuery({ text, field }: EventQuery, { event, record }: Candidate): boolean {
   if (text === null) return true;
   const wanted = text.toLowerCase();
   const has = (value: unknown): boolean => typeof value === 'string' && value.toLowerCase().includes(wanted);
   // A key with a schema is decoded in the record only.
   const keys = [keyOf(event), record?.key];
-  // In JSON, quotes, backslashes and line ends are escaped.
-  const escaped = JSON.stringify(wanted).slice(1, -1);
-  const inJson = (json = ''): boolean => has(json) || (escaped !== wanted && json.toLowerCase().includes(escaped));
+  const inJson = containsText(text);
   const inContent = (): boolean =>
     has(event.data) ||
     inJson(JSON.stringify(event.data)) ||
@@ -44,6 +63,8 @@ export function matchesQuery({ text, field }: EventQuery, { event, record }: Can
       return (
         [event.id, event.type, event.subject, ...keys].some(has) ||
         inContent() ||
+        // A member that was copied from the whole event, such as `"type": "paid"`.
+        (wanted.includes('":') && inJson(JSON.stringify(event))) ||
         // The `ce_` headers repeat the event's attributes, so "1.0" or a year would match everything.
         (record?.headers.some(([name, value]) => !/^(ce_|content-type$)/.test(name) && has(value)) ?? false)
       );

@@ -29,7 +29,7 @@ type Source = { readonly file?: string | undefined } | { readonly to: number };
 /** Prints what applying a file would change, and changes nothing. */
 export async function planConfig(file: string | undefined, { clientPort, json }: AskFlags): Promise<number> {
   return await asking(clientPort, async (client) => {
-    const plan = await ask(client, 'config.plan', paramsOf({ file }));
+    const { fingerprint: _, changes: __, ...plan } = await ask(client, 'config.plan', paramsOf({ file }));
     console.log(json ? JSON.stringify(plan, null, 2) : formatPlan(plan));
     return plan.refusals.length === 0 ? ExitCode.ok : ExitCode.usage;
   });
@@ -48,14 +48,14 @@ async function apply(source: Source, flags: ApplyFlags): Promise<number> {
   const { clientPort, dryRun, comment, json } = flags;
   const params = paramsOf(source);
   return await asking(clientPort, async (client) => {
-    const plan = await ask(client, 'config.plan', params);
+    const { fingerprint, changes: _, ...plan } = await ask(client, 'config.plan', params);
     const isRefused = plan.refusals.length > 0;
     if (!json) console.log(formatPlan(plan));
     if (dryRun || isRefused || plan.steps.length === 0) {
       if (json) console.log(JSON.stringify({ ...plan, changed: false }, null, 2));
       return isRefused ? ExitCode.usage : ExitCode.ok;
     }
-    const applying = { ...params, comment, expected: plan.number, author: userName() };
+    const applying = { ...params, comment, expected: plan.number, fingerprint, author: userName() };
     const applied = await ask(client, 'config.apply', applying);
     console.log(json ? JSON.stringify(applied, null, 2) : `applied as configuration ${applied.number}`);
     return ExitCode.ok;

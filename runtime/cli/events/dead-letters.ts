@@ -110,7 +110,7 @@ async function readLetters(client: AdminClient, query: LettersQuery) {
   let report: LettersReport | null = null;
   for await (const piece of askStream(client, 'letters.list', { ...query })) {
     if (piece.type === 'letter') letters.push(piece.letter);
-    else report = piece;
+    else if (piece.type === 'report') report = piece;
   }
   if (report === null) throw new Error('the answer has dead letters but no summary');
   return { report, letters };

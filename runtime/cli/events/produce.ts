@@ -38,9 +38,11 @@ export async function produceEvents(topic: string, data: readonly string[], flag
     } catch (error) {
       throw publisher.withCount(error);
     }
-    const { published: produced } = publisher;
+    const { published: produced, duplicates } = publisher;
     const noun = produced === 1 ? 'event' : 'events';
-    console.log(json ? JSON.stringify({ topic, produced }) : `produced ${produced} ${noun} to ${topic}`);
+    const dropped = duplicates > 0 ? `, which has dropped ${duplicates} as duplicates` : '';
+    const report = { topic, produced, ...(duplicates > 0 && { duplicates }) };
+    console.log(json ? JSON.stringify(report) : `produced ${produced} ${noun} to ${topic}${dropped}`);
     if (produced === 0) explainNoChange('the standard input had no events', flags);
     return ExitCode.ok;
   });
@@ -50,6 +52,7 @@ class BatchPublisher {
   readonly #client: AdminClient;
   readonly #topic: string;
   #published = 0;
+  duplicates = 0;
 
   constructor(client: AdminClient, topic: string) {
     this.#client = client;
@@ -86,7 +89,7 @@ class BatchPublisher {
 
   async #send(events: readonly EventInit[]): Promise<void> {
     if (events.length === 0) return;
-    await ask(this.#client, 'events.produce', { topic: this.#topic, events });
+    this.duplicates += (await ask(this.#client, 'events.produce', { topic: this.#topic, events })).duplicates;
     this.#published += events.length;
   }
 }

@@ -81,6 +81,8 @@ export class TopicLog implements Propagator {
   readonly partitions: readonly Partition[];
   /** The same array, which grows in place: groups keep it. */
   readonly #partitions: Partition[];
+  /** They hear of the events that any publish drops. */
+  readonly duplicateListeners = new Set<OnDuplicates>();
   readonly #options: TopicLogOptions;
   #settings: TopicSettings;
   /** As it was when the topic was opened: a window that begins later does not know earlier events. */
@@ -196,7 +198,8 @@ export class TopicLog implements Propagator {
       }
       if (onDuplicates === undefined || !this.#looksForRepetitions) return;
       const fresh = new Set(shares.flatMap((share) => share.events));
-      onDuplicates(events.filter((event) => !fresh.has(event)));
+      const dropped = events.filter((event) => !fresh.has(event));
+      for (const listener of [onDuplicates, ...this.duplicateListeners]) listener(dropped);
     } finally {
       this.#endWrite(taken);
     }

@@ -8,6 +8,7 @@ import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-reque
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { TopicStatus } from '../../../pipelines/base/pipeline-status.ts';
+import { DEAD_LETTERS_MAX } from '../../../pipelines/event-path/dead-letters/dead-letters.ts';
 import type { Runtime, RuntimeStatus } from '../../assembly/runtime.ts';
 import type { FlowSeries } from '../../services/health/flow-history.ts';
 import type { FlowSampler } from '../../services/health/flow-sampler.ts';
@@ -95,6 +96,9 @@ async function withLetters({ pipelines, allProcesses }: Runtime, card: PipelineC
     allProcesses === null
       ? pipelines.deadLetters(card.name)
       : await raceAbort(allProcesses.letters.list(card.name), AbortSignal.timeout(LETTERS_WITHIN_MS)).catch(() => null);
-  // If their topic is slow, the last count stands in.
-  return { ...card, letters: letters?.length ?? Math.max(0, card.work.failed - (card.problemKeys ?? 0)) };
+  // The list has only the newest ones, and its topic may be slow. The count can lag behind another process's repair.
+  const counted = Math.max(0, card.work.failed - (card.problemKeys ?? 0));
+  const isListed =
+    letters !== null && (allProcesses === null ? letters.length >= counted : letters.length < DEAD_LETTERS_MAX);
+  return { ...card, letters: isListed ? letters.length : Math.max(counted, letters?.length ?? 0) };
 }

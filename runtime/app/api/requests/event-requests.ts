@@ -1,5 +1,6 @@
 /** The requests of `threadkeeper events` about topics and consumer groups. */
 
+import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { type EventQuery, matchesQuery, QUERY_FIELDS } from '../../../../core/events/envelope/event-query.ts';
 import { recordToWrite } from '../../../../core/events/envelope/passed-record.ts';
 import { shownRecord } from '../../../../core/events/envelope/shown-record.ts';
@@ -69,9 +70,8 @@ export interface LagReport {
 const query = { text: optional(text()), field: oneOf(QUERY_FIELDS, 'all') };
 const offsets = list(count());
 
-const before: Field<SearchOptions['before']> = {
-  expected: `${place.expected}, or the list next of an earlier response`,
-  otherwise: { value: 'end' },
+const position: Field<SearchOptions['before']> = {
+  expected: `${place.expected}, or a list of offsets from events.search`,
   schema: (annotate) => ({ anyOf: [place.schema?.(annotate) ?? {}, offsets.schema?.(annotate) ?? {}] }),
   read: (value, path, issues) => (Array.isArray(value) ? offsets : place).read(value, path, issues),
 };
@@ -83,7 +83,7 @@ export const EVENT_REQUESTS = {
     {
       topic: text(),
       /** A place; left out where `last` says how many. */
-      from: derived(place),
+      from: derived(position),
       last: optional(number({ min: 0, max: TAIL_LAST_MAX, whole: true })),
       /** It ends before this place. */
       to: derived(place),
@@ -106,7 +106,7 @@ export const EVENT_REQUESTS = {
       topic: text(),
       ...query,
       partition,
-      before,
+      before: { ...position, otherwise: { value: 'end' as const } },
       limit: number({ min: 1, max: SEARCH_LIMIT_MAX, whole: true, otherwise: 50 }),
     },
     async (params, { host, signal }) => {
@@ -140,7 +140,7 @@ export const EVENT_REQUESTS = {
     membersOfGroup((await host.eventLog()).groupServices.coordinator, group),
   ),
   'events.produce': answered('change', { topic: text(), events }, (params, { host }) =>
-    host.publish(params.topic, params.events),
+    produce(host, params.topic, params.events),
   ),
   'events.grow': answered('change', { topic: text(), partitions: count() }, async ({ topic, partitions }, { host }) => {
     const { pipelines, places } = host;
@@ -232,6 +232,19 @@ export const EVENT_REQUESTS = {
     },
   ),
 } satisfies AdminRequestGroup<Runtime>;
+
+/** A publish succeeds even if the topic's `dedupeMs` drops its events, so this counts those. */
+async function produce(host: Runtime, topic: string, published: readonly EventInit[]) {
+  const ids = new Set(published.flatMap(({ id }) => id ?? []));
+  const logged = ids.size === 0 ? null : await loggedTopic(host, host.pipelines.currentTopic(topic));
+  let duplicates = 0;
+  const countOwn = (dropped: readonly CloudEvent[]): void => {
+    duplicates += dropped.filter(({ id }) => ids.has(id)).length;
+  };
+  logged?.duplicateListeners.add(countOwn);
+  await host.publish(topic, published).finally(() => logged?.duplicateListeners.delete(countOwn));
+  return { duplicates: Math.min(duplicates, published.length) };
+}
 
 async function moveContext(host: Runtime, asked: AbortSignal) {
   // A stop lets running events finish, and a move that went on meanwhile could miss their results.

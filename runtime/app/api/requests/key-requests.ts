@@ -44,6 +44,8 @@ export interface KeyPart {
   readonly timers: readonly KeyTimer[];
   /** Its newest dead letters that were neither redriven nor discarded. */
   readonly letters: readonly ShownLetter[];
+  /** How many of the pipeline's newest dead letters were searched for those. `letters.list` searches all. */
+  readonly searchedLetters: number;
   /** What its attempts have logged lately in this process. */
   readonly lines: readonly RecentKeyLine[];
   /** What its operators hold. */
@@ -215,5 +217,6 @@ async function partOf(
     lines: stored === undefined ? [] : recentLinesOf(pipeline, key),
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],
     letters: letters.map(shownLetter),
+    searchedLetters: all.length,
   };
 }

@@ -12,6 +12,7 @@ import { cronSchedulesOf, timesAfter } from '../../../pipelines/base/config/cron
 import type { PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Runtime, RuntimeStatus } from '../../assembly/runtime.ts';
 import { outlineOf, type PipelineOutline } from '../../services/health/pipeline-cards.ts';
+import { isPaused } from '../../services/health/pipeline-findings.ts';
 import { plain } from './operation-requests.ts';
 
 const FREEZE_MS_MAX = 3_600_000;
@@ -37,6 +38,8 @@ export interface Schedule {
   readonly timezone: string;
   /** Milliseconds since 1970. Empty: it never fires again. */
   readonly due: readonly number[];
+  /** Nothing runs at those times until you resume its pipeline. */
+  readonly isPaused?: true;
 }
 
 const replicaNumber = number({ min: 0, max: 254, whole: true });
@@ -68,7 +71,17 @@ export const PROCESS_REQUESTS = {
     },
   ),
   'sessions.list': answered('read', {}, (_, { host }) => host.connections(CONNECTIONS_MAX)),
-  schedules: answered('read', {}, (_, { host }) => host.pipelines.declared.flatMap(schedulesOf)),
+  schedules: answered('read', {}, (_, { host: { pipelines } }) => {
+    const paused = new Set(
+      pipelines
+        .status()
+        .pipelines.filter(isPaused)
+        .map(({ name }) => name),
+    );
+    return pipelines.declared
+      .flatMap(schedulesOf)
+      .map((one): Schedule => (paused.has(one.pipeline) ? { ...one, isPaused: true } : one));
+  }),
 } satisfies AdminRequestGroup<Runtime>;
 
 async function overviewOf(host: Runtime): Promise<Overview> {

@@ -1,14 +1,22 @@
 /** Starts a run, reads it and sends it an event, for the web page and the command line. Each request calls a handle. */
 
+import { randomUUID } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { StartRules } from '../../../../core/events/entries/run-kind.ts';
+import { matches } from '../../../../core/events/results/redrive.ts';
 import { EventDataError } from '../../../../core/hooks/index.ts';
+import { pluginMessageOf } from '../../../../core/kit/errors.ts';
 import { flag, json, number, object, optional, text, written } from '../../../../core/kit/fields.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import { keyFor } from '../../../../plugins/runs/repeatable.ts';
 import { hasEnded, type RunPhase, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { OperatorRuns } from './listed-runs.ts';
+
+/** How long a sender waits for the run to take its event. */
+const TAKEN = { withinMs: 5000, everyMs: 50 };
 
 export interface StartResponse {
   readonly key: string;
@@ -45,7 +53,9 @@ export const RUN_CALL_REQUESTS = {
     const before = otherRun(await runs.get(key), id, rules);
     if (before !== undefined && !(replace && before.canReplace)) return { key, existing: before };
     // Another start may come between the read and ours. Its run then stays as it is, and the second read finds it.
-    await runs.start(event.data, { key, id, ...(rules.isJob && { ifOpen: 'ignore' }) }).catch(explainRefusal);
+    await runs
+      .start(event.data, { key, id, ...(rules.isJob && { ifOpen: 'ignore' }) })
+      .catch(explaining('nothing was started, because the input'));
     const existing = otherRun(await runs.get(key), id, rules);
     return { key, ...(existing && { existing }) };
   }),
@@ -63,8 +73,16 @@ export const RUN_CALL_REQUESTS = {
       step.name === type && (step.nth ?? null) === wait?.nth && step.startedAtMs === wait.startedAtMs;
     if (wait !== null && (run ?? (await runs.get(key)))?.steps.find(isWait)?.status !== 'pending')
       throw new RangeError(`nothing was sent, because the run of key ${JSON.stringify(key)} has left that wait`);
-    await runs.send(key, type, event.data, id === null ? {} : { id });
-    return { pipeline, key };
+    const sent = { pipeline, key, id: id ?? randomUUID() };
+    await runs.send(key, type, event.data, { id: sent.id }).catch(explaining('nothing was sent, because the data'));
+    const isWaiting = async () => (await runs.get(key))?.steps.find(isWait)?.status === 'pending';
+    if (wait === null || (await isTaken(host, sent, isWaiting))) return { pipeline, key };
+    const why = "It may be paused, held or busy, or the data may not fit the wait's match";
+    return {
+      pipeline,
+      key,
+      warnings: [`the event is stored, but the run of key ${JSON.stringify(key)} still waits. ${why}`],
+    };
   }),
 } satisfies AdminRequestGroup<Runtime>;
 
@@ -77,12 +95,34 @@ async function handleOf(host: Runtime, pipeline: string) {
   return { runs, rules };
 }
 
-/** The form has an input, and no topic. Each fault gets a line. */
-function explainRefusal(error: unknown): never {
-  if (!(error instanceof EventDataError)) throw error;
-  throw new RangeError(
-    ['nothing was started, because the input does not match its schema:', ...error.faults].join('\n'),
-  );
+/**
+ * Only the run knows a schema that is passed to `waitFor`. The sender gets its refusal, so nobody has to repair the dead letter.
+ * @throws RangeError if the run has refused the event
+ */
+async function isTaken(
+  host: Runtime,
+  { pipeline, key, id }: Record<'pipeline' | 'key' | 'id', string>,
+  isWaiting: () => Promise<boolean>,
+): Promise<boolean> {
+  const endMs = monotonicMs() + TAKEN.withinMs;
+  while (await isWaiting()) {
+    const letter = (await host.deadLetters(pipeline)).find((one) => matches({ key, id }, one));
+    if (letter !== undefined) {
+      await host.pipelines.maintenance.redrive({ pipeline, filter: { key, id }, discards: true });
+      throw new RangeError(`the run has refused the event, and still waits: ${pluginMessageOf(letter.cause)}`);
+    }
+    if (monotonicMs() > endMs) return false;
+    await pause(TAKEN.everyMs);
+  }
+  return true;
+}
+
+/** A form has no topic. Each fault gets a line. */
+function explaining(lead: string): (error: unknown) => never {
+  return (error) => {
+    if (!(error instanceof EventDataError)) throw error;
+    throw new RangeError([`${lead} does not match its schema:`, ...error.faults].join('\n'));
+  };
 }
 
 function otherRun(run: WorkflowRun | undefined, id: string, { restarts }: StartRules): StartResponse['existing'] {

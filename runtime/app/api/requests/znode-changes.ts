@@ -1,9 +1,11 @@
 /** The web page's changes of znodes. With `dryRun`, a request changes nothing, and says what you should know before you send it. */
 
+import { parseContender } from '../../../../core/client/recipes/contender.ts';
 import { type Acl, Permission } from '../../../../core/ensemble/index.ts';
 import { decodeData } from '../../../../core/hooks/znode-definition.ts';
 import { EnsembleError } from '../../../../core/kit/errors.ts';
 import { type Field, flag, list, number, oneOf, optional, text, textLike } from '../../../../core/kit/fields.ts';
+import { baseName, parentOf } from '../../../../core/kit/path.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
 import { listPaths, readSubtree } from '../../../client/requests/subtree.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
@@ -91,7 +93,7 @@ export const ZNODE_CHANGE_REQUESTS: AdminRequestGroup<Runtime> = {
     const client = clientOf(host);
     const { stat } = await client.getChildren(path);
     const paths = listPaths(await readSubtree(client, path), path).reverse();
-    return { paths, mzxid: formatZxid(stat.mzxid), warnings: reservedWarnings(path) };
+    return { paths, mzxid: formatZxid(stat.mzxid), warnings: [...reservedWarnings(path), ...lockWarnings(paths)] };
   }),
   /** Deletes no znode that it does not name: one with another child stays. `path` is their top, for the log. */
   'znodes.deletePaths': answered('change', { path, paths: batchOf(text()) }, async ({ paths }, { host }) => {
@@ -120,6 +122,16 @@ async function checkSameZnode(host: Runtime, { path, czxid }: Change): Promise<v
 function reservedWarnings(path: string): readonly string[] {
   const risk = 'If you change it, pipelines may lose their topics, offsets and state, or no longer start';
   return isReserved(path) ? [`${path} belongs to Threadkeeper itself. ${risk}`] : [];
+}
+
+function lockWarnings(paths: readonly string[]): readonly string[] {
+  const [first, ...others] = new Set(paths.filter((one) => parseContender(baseName(one)) !== null).map(parentOf));
+  if (first === undefined) return [];
+  const locks =
+    others.length === 0
+      ? `${first} is a lock or an election`
+      : `${first} and ${others.length} more are locks or elections`;
+  return [`${locks} in use. If you delete a holder's znode, another process can take over while that one still works`];
 }
 
 /** Only readers and writers have a znode's schema. If they are on other threads, all that we know is that it has one. */

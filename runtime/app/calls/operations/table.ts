@@ -386,6 +386,8 @@ const operations = {
       followsPublishes: true,
       run: ({ keys, prefix, ...options }, { pipelines, allProcesses }) => {
         if (prefix !== undefined && keys.length > 0) throw new RangeError('expected keys or a prefix, not both');
+        if (options.pipelines?.length === 0 && !options.topics?.length)
+          throw new RangeError('nothing was erased: choose at least one pipeline or topic');
         return (allProcesses ?? pipelines).erase(prefix === undefined ? keys : { prefix }, given(options));
       },
     },

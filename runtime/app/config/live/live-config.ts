@@ -15,10 +15,12 @@
  * what you apply to another pool.
  */
 
+import { hash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../../core/events/plan/redaction.ts';
+import { asWritten, changedSettings, type SettingChange } from '../../../../core/events/plan/written-settings.ts';
 import { asError, ConfigError } from '../../../../core/kit/errors.ts';
 import { checkOptionNames } from '../../../../core/kit/option-names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -118,6 +120,18 @@ export interface ConfigPlan extends Plan {
   readonly origin: string;
 }
 
+/** @internal A plan for a person to confirm. */
+export interface ReviewedPlan extends ConfigPlan {
+  readonly changes: readonly SettingChange[];
+  /** Identifies the settings and the steps, for `applyReviewed`. */
+  readonly fingerprint: string;
+}
+
+/** @internal Also a number of the history. */
+export interface ReviewedSource extends ConfigSource {
+  readonly to?: number;
+}
+
 /** The result of applying a configuration. */
 export interface AppliedConfig extends ConfigPlan {
   /** False if there was nothing to change. `number` then identifies the running configuration. */
@@ -172,7 +186,8 @@ export class LiveConfig {
     const config = shownConfig(pipelines.config, this.#placeholders, pipelines.loader.secrets);
     const secrets = secretsIn(this.#sections, this.#secrets);
     const { hidden } = redact(this.#sections, secrets);
-    return { file: loaded.file, config, origins: loaded.origins, said: shown(this.#sections, [], secrets), hidden };
+    const said = asWritten(shown(this.#sections, [], secrets));
+    return { file: loaded.file, config, origins: loaded.origins, said, hidden };
   }
 
   /** Returns an applied configuration, without its secrets. @throws RangeError if the number is not in the history */
@@ -204,8 +219,31 @@ export class LiveConfig {
   async apply(source: ConfigSource = {}, applying: Applying = {}): Promise<AppliedConfig> {
     checkOptionNames('apply', source, ['file', 'content']);
     checkOptionNames('apply', applying, ['expected', 'author', 'comment']);
-    const apply = async (last: Applied) => await this.#apply(await this.#load(source), last, applying);
+    return await this.applyReviewed(source, applying, null);
+  }
+
+  /** @internal Like `plan` or `planRollback`, with each setting's old and new value. */
+  async review(source: ReviewedSource): Promise<ReviewedPlan> {
+    const wanted = await this.#reviewed(source);
+    const plan = await this.#planOf(wanted);
+    const [running, next] = [this.#sections, wanted.sections].map((one) => entryOf(one, this.#secrets).config);
+    return { ...plan, changes: changedSettings(running, next), fingerprint: this.#fingerprintOf(wanted, plan) };
+  }
+
+  /** @internal Like `apply` or `rollback`. With a fingerprint, it refuses a file or code that has changed since the review. */
+  async applyReviewed(source: ReviewedSource, applying: Applying, fingerprint: string | null): Promise<AppliedConfig> {
+    const { comment = source.to === undefined ? '' : `rollback to ${source.to}` } = applying;
+    const apply = async (last: Applied) =>
+      await this.#apply(await this.#reviewed(source), last, { ...applying, comment }, fingerprint);
     return await this.#alone(apply, applying.expected);
+  }
+
+  #reviewed({ to, ...source }: ReviewedSource): Promise<CandidateConfig> {
+    return to === undefined ? this.#load(source) : this.#entry(to);
+  }
+
+  #fingerprintOf({ sections }: CandidateConfig, { steps }: Plan): string {
+    return hash('sha256', JSON.stringify([entryOf(sections, this.#secrets).digest, steps]));
   }
 
   /** @internal Applies a later evaluation of `defineApp`. */
@@ -223,9 +261,7 @@ export class LiveConfig {
    */
   async rollback(number: number, applying: Applying = {}): Promise<AppliedConfig> {
     checkOptionNames('rollback', applying, ['expected', 'author', 'comment']);
-    const comment = applying.comment ?? `rollback to ${number}`;
-    const apply = async (last: Applied) => await this.#apply(await this.#entry(number), last, { ...applying, comment });
-    return await this.#alone(apply, applying.expected);
+    return await this.applyReviewed({ to: number }, applying, null);
   }
 
   /**
@@ -398,9 +434,19 @@ export class LiveConfig {
     return entryOf(sections, this.#secrets).digest !== entryOf(start.sections, this.#secrets).digest;
   }
 
-  async #apply(wanted: CandidateConfig, last: Applied, applying: Applying): Promise<AppliedConfig> {
+  async #apply(
+    wanted: CandidateConfig,
+    last: Applied,
+    applying: Applying,
+    fingerprint: string | null = null,
+  ): Promise<AppliedConfig> {
     const { sections, origin } = wanted;
     const plan = await this.#planned(wanted);
+    if (fingerprint !== null && fingerprint !== this.#fingerprintOf(wanted, plan))
+      throw new ConfigConflictError(
+        last.entry?.number ?? 0,
+        `stays, because ${origin} has changed since it was planned`,
+      );
     if (plan.steps.length === 0) return { ...plan, number: last.entry?.number ?? 0, origin, changed: false };
     await this.#reload(wanted, plan, () => this.#append(sections, last, applying));
     this.#adopt(sections);

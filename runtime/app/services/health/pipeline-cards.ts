@@ -79,7 +79,7 @@ export interface PipelineCard extends PipelineStatus {
   readonly rate: number | null;
   /** Only for a job or a workflow: the same figures for its jobs or steps that have succeeded, instead of its events. */
   readonly progress?: Pick<PipelineCard, 'handled' | 'rate' | 'callMs'>;
-  /** Dead letters that were neither redriven nor discarded, up to 1,000. */
+  /** Dead letters that were neither redriven nor discarded. */
   readonly letters: number;
   readonly findings: readonly LinkedFinding[];
   /** Only the dashboard has them. */

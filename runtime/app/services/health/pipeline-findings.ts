@@ -95,7 +95,7 @@ export function judgePipeline(reported: PipelineStatus): readonly JudgedFinding[
   );
 }
 
-function isPaused({ state, tasks }: PipelineStatus): boolean {
+export function isPaused({ state, tasks }: PipelineStatus): boolean {
   return state === 'paused' || state === 'drained' || tasks?.isPaused === true;
 }
 

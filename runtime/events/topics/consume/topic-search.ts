@@ -7,10 +7,9 @@
 
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { shownRecord } from '../../../../core/events/envelope/shown-record.ts';
-import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { type LoggedEvent, readEvents } from '../batches.ts';
-import { offsetAtPlace } from '../groups/place.ts';
+import { offsetAtPlace, type TopicPosition } from '../groups/place.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
 import type { TailedEvent } from './topic-tail.ts';
@@ -26,7 +25,7 @@ const FIRST_WINDOW = 64;
 
 export interface SearchOptions {
   /** Only events before this place, or before these offsets by partition, as `next` gives them. */
-  readonly before: TopicPlace | readonly number[];
+  readonly before: TopicPosition;
   /** Null: all. */
   readonly partition: number | null;
   readonly limit: number;
@@ -43,6 +42,8 @@ export interface SearchPage {
   readonly problems: readonly string[];
   /** The `before` of the next page; null: there are no older events. */
   readonly next: readonly number[] | null;
+  /** Where it has begun, by partition. A tail from there has exactly the newer events. */
+  readonly ends: readonly number[];
 }
 
 /** @throws RangeError for an unknown partition; Error if the topic is closed meanwhile */
@@ -72,7 +73,8 @@ export async function searchTopic(topic: TopicLog, options: SearchOptions): Prom
   }
   const next = topic.partitions.map(() => 0);
   for (const { partition, head } of cursors) if (head !== undefined) next[partition.index] = head.offset + 1;
-  return { events, examined, problems: [...problems], next: newestOf(cursors) === null ? null : next };
+  const ends = topic.partitions.map((one) => cursors.find(({ partition }) => partition === one)?.firstEnd ?? 0);
+  return { events, examined, problems: [...problems], ends, next: newestOf(cursors) === null ? null : next };
 }
 
 async function openCursors(
@@ -87,14 +89,10 @@ async function openCursors(
   const opening = chosen
     .filter(({ stoppedFor }) => stoppedFor === null)
     .map(async (one) => {
-      const end = await offsetAtPlace(one, isOffsets(before) ? { offset: before[one.index] ?? 0 } : before);
+      const end = await offsetAtPlace(one, before);
       return new BackwardCursor(one, { end, bytesMax, onProblem: (text) => problems.add(text) });
     });
   return await Promise.all(opening);
-}
-
-function isOffsets(before: SearchOptions['before']): before is readonly number[] {
-  return Array.isArray(before);
 }
 
 function decode(logged: LoggedEvent, { topic, index }: Partition, problems: Set<string>): TailedEvent | null {
@@ -138,6 +136,10 @@ class BackwardCursor {
     this.partition = partition;
     this.#options = options;
     this.#end = options.end;
+  }
+
+  get firstEnd(): number {
+    return this.#options.end;
   }
 
   /** The newest event that was not taken. Call `fill` first. */

@@ -11,7 +11,7 @@
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type ShownRecord, shownRecord } from '../../../../core/events/envelope/shown-record.ts';
 import type { LoggedEvent } from '../batches.ts';
-import { offsetAtPlace, type StartPosition } from '../groups/place.ts';
+import { offsetAtPlace, type StartPosition, type TopicPosition } from '../groups/place.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
 import { TailCursor } from './tail-cursor.ts';
@@ -24,7 +24,7 @@ export const TAIL_LAST_MAX = 10_000;
 
 export interface TailOptions {
   /** A place, or a number of the last events of the topic. */
-  readonly from: StartPosition | { readonly last: number };
+  readonly from: TopicPosition | { readonly last: number };
   /** It ends before this place. Default: the end. */
   readonly to?: StartPosition | undefined;
   /** Only events with this key. `last` then counts those. */

@@ -85,6 +85,8 @@ export interface OwnSelection {
   readonly ids?: ReadonlySet<unknown>;
   /** Only the letters with these names match: see letter-id.ts. */
   readonly letterIds?: ReadonlySet<string>;
+  /** Only the letters that pass this test match. */
+  readonly isWanted?: (letter: DeadLetter) => boolean;
   /** Gets each letter that matches. */
   readonly onMatch?: (letter: DeadLetter) => void;
   /** For a dry run: what the topic has open. It then joins no group, and so writes nothing. */
@@ -235,7 +237,7 @@ class Redrive {
       this.#counts.examined += 1;
       if (one === null || !names.includes(one.letter.pipeline)) continue;
       this.#recount?.see(one.letter);
-      if (!matches(filter, one.letter)) continue;
+      if (!matches(filter, one.letter) || this.#parts.isWanted?.(one.letter) === false) continue;
       if (this.#parts.erased?.has(one.delivery?.key ?? null) === false) continue;
       if (this.#parts.ids?.has(propertiesOf(one.letter.event).id) === false) continue;
       if (this.#parts.replyIds?.has(one.letter.replyId) === false) continue;

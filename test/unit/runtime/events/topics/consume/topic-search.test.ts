@@ -99,7 +99,7 @@ searching('one call examines a bounded number of events', async () => {
 
 searching('an empty topic has one empty page', async () => {
   assert.equal(await pagesOf(await topicWith({ partitions: 2 }), {}), [
-    { events: [], examined: 0, problems: [], next: null },
+    { events: [], examined: 0, problems: [], ends: [0, 0], next: null },
   ]);
 });
 
