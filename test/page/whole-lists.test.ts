@@ -166,6 +166,26 @@ t('after all dead letters are repaired, the pipeline is healthy, and one new fai
   assert.equal(await counted(), { attempts: 1, failed: 1 });
 });
 
+t('a stream needs no more attention once the values that it has set aside are discarded', async () => {
+  await app.publish(
+    'clicks',
+    Array.from({ length: 20 }, () => ({ type: 'click', data: 'without a key' })),
+  );
+  await eventually(async () => (await openLetters('visits')) === 20);
+  await tab.show('pipelines?name=visits&tab=failed');
+  await see('has discarded 20 of');
+  const discard = await tab.dialog('Discard all', 'Discard');
+  await discard.click();
+  await tab.page
+    .locator('.heading')
+    .getByText(/^(Idle|Running)$/)
+    .waitFor();
+  assert.equal(
+    (await app.status()).findings?.filter(({ pipeline }) => pipeline === 'visits'),
+    [],
+  );
+});
+
 t('the fields "a.b" and a: { b } get a column each, in the table and in its export', async () => {
   const data = { 'a.b': 1, a: { b: 2 }, 'c.d': 3, key: 4, value: { key: 5 } };
   await app.publish('shaped', { type: 'shape', partitionkey: 'k', data });

@@ -327,10 +327,8 @@ export class Maintenance {
     const { services } = this.#running;
     try {
       await this.#recalling;
-      const { redriven, incomplete } = await this.#redrive({ pipeline, discards: true, shownMax: 0 }, { restOf });
+      const { incomplete } = await this.#redrive({ pipeline, discards: true, shownMax: 0 }, { restOf });
       if (incomplete !== undefined) throw new Error(incomplete);
-      if (redriven > 0 && this.#running.named(pipeline).letters.setAside === 0)
-        services.discards.get(pipeline)?.onReprocess();
     } catch (error) {
       services.seams.log.warn(
         `${pipeline}: dead letters of events that are counted now stay until you discard them: ${String(error)}`,
@@ -376,6 +374,7 @@ export class Maintenance {
     const { storedName, formerNames } = this.#running.configOf(name);
     const { topics, seams, closing } = services;
     const { signal } = options;
+    const hadSetAside = letters.setAside > 0;
     const report = await redrive(options, {
       storedName,
       formerNames,
@@ -387,8 +386,10 @@ export class Maintenance {
       signal: signal === undefined ? closing : sharedSignal(signal, closing),
       writer: (subscription) => writerOf(storedName, services, { part: 'redrive', subscription }),
     });
-    const isRepaired = report.redriven > 0 && letters.open === 0 && selection?.erased === undefined;
-    if (isRepaired) pipeline.stages.sink?.sink.report.onRepaired();
+    // What a person has repaired is no finding any more. An erase repairs nothing.
+    if (report.redriven === 0 || selection?.erased !== undefined) return report;
+    if (letters.open === 0) pipeline.stages.sink?.sink.report.onRepaired();
+    if (hadSetAside && letters.setAside === 0) services.discards.get(name)?.onReprocess();
     return report;
   }
 
