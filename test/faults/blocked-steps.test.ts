@@ -35,7 +35,7 @@ t('a step that blocks past its own timeout begins once, and its neighbors lose n
   await begin('blocker', { timeoutMs: 1000, blocksMs: HOUR });
   await begin('later', { timeoutMs: HOUR });
   writeFileSync(go, '');
-  assert.match(await runs.result('blocker'), /took longer than 2000 ms; its thread was ended/);
+  assert.match(await runs.result('blocker'), /took longer than 1000 ms; its thread was ended/);
   assert.equal([await runs.result('earlier'), await runs.result('later')], ['done', 'done']);
   assert.equal(calls().sort(), ['blocker', 'earlier', 'earlier', 'later']);
 });

@@ -22,8 +22,6 @@ import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { isError } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { writerOf } from '../../../events/shared/pipeline-log.ts';
-import { inSpan } from '../../../kit/active-span.ts';
 import { keepOutputFlowing } from '../../../kit/logger.ts';
 import { moduleUrl } from '../../../kit/own-files.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
@@ -37,6 +35,7 @@ import { RELEASE } from './release.ts';
 import type { ThreadEnd } from './sent-runs.ts';
 import { emittedIn, type SharedTable, type SlotMessage } from './shared-table.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
+import { writeLine } from './thread-lines.ts';
 import { type ServedZnodes, serveWatches } from './watches.ts';
 
 /** A thread that takes longer to load its handler is ended. */
@@ -184,7 +183,7 @@ class TrialThread {
     const { port1, port2: port } = new MessageChannel();
     port1.on('message', (message: ThreadMessage) => {
       if (message.type === 'watches') serveWatches(message.port, znodes);
-      if (message.type === 'lines') message.lines.forEach(writerOf(log));
+      if (message.type === 'line') writeLine(message, log);
     });
     const signal = AbortSignal.timeout(LOAD_TIMEOUT_MS);
     return await this.#pool.run(
@@ -287,9 +286,8 @@ class PoolThread implements HandlerThread {
       case 'report':
         if (message.carried !== null) unpackRecords(emittedIn(message.report), message.carried);
         return this.#events.onReport(message.report);
-      case 'lines':
-        for (const line of message.lines) inSpan(line.span, () => writerOf(log)(line));
-        return;
+      case 'line':
+        return writeLine(message, log);
       case 'watches':
         return serveWatches(message.port, this.#parts.znodes);
       case 'loaded':

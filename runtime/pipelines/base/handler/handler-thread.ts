@@ -14,17 +14,14 @@ import {
   unpackRecords,
 } from '../../../../core/events/envelope/carried-record.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
-import { LineLog, type WrittenLine } from '../../../../core/hooks/context-log.ts';
 import type { RunSetup } from '../../../../core/hooks/run-host.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { plainFields } from '../../../../core/kit/log-fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EnterContexts } from '../../../events/shared/attempt.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { logFailure, logPluginErrors } from '../../../events/shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../../events/shared/seams.ts';
-import { activeSpan, type SpanIds } from '../../../kit/active-span.ts';
 import { watchGarbage } from '../../../kit/container-garbage.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
@@ -41,6 +38,7 @@ import { joinTexts, unflatten } from './flat-deliveries.ts';
 import { checkRelease } from './release.ts';
 import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
 import { Slots } from './slots.ts';
+import { type LineMessage, logThrough } from './thread-lines.ts';
 import { HandlerWatches, relayedZnodes } from './watches.ts';
 
 /** Everything that a thread needs to create its handler. Plain data. */
@@ -71,14 +69,11 @@ export interface HandlerTask {
   readonly memory: Int32Array;
 }
 
-/** A logger on the main thread takes a line's trace id from the active span. */
-type ThreadLine = WrittenLine & { readonly span?: SpanIds | undefined };
-
 export type ThreadMessage =
   | { readonly type: 'loaded'; readonly unit: 'event' | 'batch' }
   | { readonly type: 'not loaded'; readonly error: string; readonly importer: string | undefined }
   | { readonly type: 'report'; readonly report: SlotReport; readonly carried: PackedRecords }
-  | { readonly type: 'lines'; readonly lines: readonly ThreadLine[] }
+  | LineMessage
   /** The port through which it reads and watches znodes. */
   | { readonly type: 'watches'; readonly port: MessagePort }
   /** Its caches have lost so many more items. */
@@ -90,31 +85,25 @@ export type ThreadMessage =
   /** The handler's `close` has ended. */
   | { readonly type: 'closed'; readonly failure: Failure | null };
 
-/** Lines that are kept between two reports; the rest is counted. */
-const LOG_LINES_MAX = 1000;
 const TRIM_MS = 1000;
 const MIB = 1024 * 1024;
 
 export default async function run({ origin, port, release, memory }: HandlerTask): Promise<never> {
-  const outbox = new Outbox(port);
+  const log = logThrough(port);
   // Ending the thread would interrupt every other event for one forgotten `await`.
   process.on('unhandledRejection', (reason) =>
-    logFailure(
-      outbox.log,
-      { kind: 'stray', text: 'a promise was rejected, and nothing awaited it' },
-      failureOf(reason),
-    ),
+    logFailure(log, { kind: 'stray', text: 'a promise was rejected, and nothing awaited it' }, failureOf(reason)),
   );
   try {
     checkRelease(release);
-    const loaded = await loadHandler(origin, outbox.log, port);
+    const loaded = await loadHandler(origin, log, port);
     // After the handler, which may set up what these modules look for.
-    const enter = await loadCallContexts(origin.contextModules ?? [], outbox.log);
-    serve(loaded, { origin, enter, port, outbox, table: new SharedTable(memory) });
+    const enter = await loadCallContexts(origin.contextModules ?? [], log);
+    serve(loaded, { origin, enter, port, table: new SharedTable(memory) });
   } catch (error) {
     const message = messageOf(error);
     const importer = origin.source.pluginName === undefined ? undefined : importerIn(propertiesOf(error).cause);
-    outbox.send({ type: 'not loaded', error: message, importer });
+    send(port, { type: 'not loaded', error: message, importer });
   }
   return await new Promise(() => {});
 }
@@ -122,10 +111,10 @@ export default async function run({ origin, port, release, memory }: HandlerTask
 /** A task that creates a handler and closes it again. Rejects if either fails. */
 export async function tryLoad({ origin, port, release }: Omit<HandlerTask, 'memory'>): Promise<'event' | 'batch'> {
   checkRelease(release);
-  const outbox = new Outbox(port);
-  const loaded = await loadHandler(origin, outbox.log, port);
+  const log = logThrough(port);
+  const loaded = await loadHandler(origin, log, port);
   await loaded.handler.close?.();
-  outbox.send({ type: 'closed', failure: null });
+  send(port, { type: 'closed', failure: null });
   return unitOf(loaded);
 }
 
@@ -133,11 +122,10 @@ interface HandlerThreadParts {
   readonly enter: EnterContexts | null;
   readonly origin: HandlerOrigin;
   readonly port: MessagePort;
-  readonly outbox: Outbox;
   readonly table: SharedTable;
 }
 
-function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: HandlerThreadParts): void {
+function serve(loaded: LoadedHandler, { origin, enter, port, table }: HandlerThreadParts): void {
   const { concurrency, timeoutMs, memoryMiB } = origin;
   let isOverMemoryLimit = false;
   let largeBytes = 0;
@@ -145,22 +133,22 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
     // Before the report, which makes room for more events.
     if (!isOverMemoryLimit && getHeapStatistics().external_memory > memoryMiB * MIB) {
       isOverMemoryLimit = true;
-      outbox.send({ type: 'overMemoryLimit' });
+      send(port, { type: 'overMemoryLimit' });
     }
-    outbox.send({ type: 'report', report, carried: packRecords(emittedIn(report)) });
+    send(port, { type: 'report', report, carried: packRecords(emittedIn(report)) });
     // In the next turn, when the calls have let go of their events.
     if (largeBytes > 0) setImmediate(noteLargeGarbage, largeBytes);
     largeBytes = 0;
   };
-  const onOverdue = (): void => outbox.send({ type: 'overdue' });
+  const onOverdue = (): void => send(port, { type: 'overdue' });
   const slots = new Slots({ loaded, enter, table, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
-  periodicChecks.add(TRIM_MS, () => trimCaches(outbox));
+  periodicChecks.add(TRIM_MS, () => trimCaches(port));
   watchGarbage();
-  outbox.send({ type: 'loaded', unit: slots.unit });
+  send(port, { type: 'loaded', unit: slots.unit });
   port.on('message', (message: SlotMessage | { readonly type: 'close' }) => {
     if (message.type === 'close') {
       const closed = slots.close().then(() => null, failureOf);
-      return void closed.then((failure) => outbox.send({ type: 'closed', failure }));
+      return void closed.then((failure) => send(port, { type: 'closed', failure }));
     }
     if (message.type !== 'runs') return slots.take(message);
     const { flat = null, texts = null, carried = null } = message;
@@ -171,10 +159,14 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
   });
 }
 
+function send(port: MessagePort, message: ThreadMessage): void {
+  port.postMessage(message);
+}
+
 /** An idle thread must give way too, when other threads fill the container. */
-function trimCaches(outbox: Outbox): void {
+function trimCaches(port: MessagePort): void {
   if (threadBudget.cachedBytes > 0) threadBudget.trim();
-  if (threadBudget.evictions > 0) outbox.send({ type: 'evicted', count: threadBudget.evictions });
+  if (threadBudget.evictions > 0) send(port, { type: 'evicted', count: threadBudget.evictions });
   threadBudget.evictions = 0;
 }
 
@@ -199,42 +191,4 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   const own = { ...context, pipelineNames, isShared, round, configured, get, cache: threadBudget.cacheAccount() };
   const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
   return { pipeline, round, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get, log };
-}
-
-/** Sends the handler's log lines ahead of the next message, or at the end of the turn. */
-class Outbox {
-  readonly log = new LineLog((line) => this.#note(line));
-  readonly #port: MessagePort;
-  #lines: ThreadLine[] = [];
-  /** Debug lines and our notices have limits of their own, so that they cannot crowd out a user's error. */
-  #counts = { debug: 0, notice: 0, other: 0 };
-  #dropped = 0;
-
-  constructor(port: MessagePort) {
-    this.#port = port;
-  }
-
-  send(message: ThreadMessage): void {
-    this.#sendLines();
-    this.#port.postMessage(message);
-  }
-
-  #note(line: WrittenLine): void {
-    if (this.#lines.length === 0) setImmediate(() => this.#sendLines());
-    const usersKind = line.level === 'debug' ? 'debug' : 'other';
-    const kind = line.repeating === undefined ? usersKind : 'notice';
-    this.#counts[kind] += 1;
-    if (this.#counts[kind] <= LOG_LINES_MAX)
-      this.#lines.push({ ...line, fields: line.fields && plainFields(line.fields), span: activeSpan() });
-    else this.#dropped += 1;
-  }
-
-  #sendLines(): void {
-    if (this.#lines.length === 0) return;
-    if (this.#dropped > 0) this.#lines.push({ level: 'warn', text: `… and ${this.#dropped} more lines` });
-    this.#port.postMessage({ type: 'lines', lines: this.#lines } satisfies ThreadMessage);
-    this.#lines = [];
-    this.#counts = { debug: 0, notice: 0, other: 0 };
-    this.#dropped = 0;
-  }
 }

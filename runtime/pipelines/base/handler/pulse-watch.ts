@@ -28,6 +28,7 @@ interface PulseWatchOptions {
   /** The handler's timeout. */
   readonly timeoutMs: number;
   readonly ping: () => void;
+  /** @param limitMs  the timeout that the user has set, without the grace that follows it */
   readonly onBlocked: (limitMs: number) => void;
 }
 
@@ -70,8 +71,9 @@ export class PulseWatch {
     const { pulse } = table;
     if (pulse === this.#pulse) {
       this.#stillMs += this.#everyMs;
-      const limitMs = blockLimitMsOf(work.blockerTimeoutMs(), timeoutMs);
-      if (this.#stillMs > Math.max(limitMs, TIMEOUT_MIN_MS)) return onBlocked(limitMs);
+      const ownMs = work.blockerTimeoutMs();
+      if (this.#stillMs > Math.max(blockLimitMsOf(ownMs, timeoutMs), TIMEOUT_MIN_MS))
+        return onBlocked(Math.min(ownMs, timeoutMs));
     } else {
       this.#pulse = pulse;
       this.#stillMs = 0;
