@@ -115,10 +115,9 @@ t("a job from the backlog of a worker's downtime takes at most two records", asy
   assert.ok(records >= 1 && records <= 2, `${records} records`);
 });
 
-t('an urgent job at the end of such a backlog overtakes most of it', async () => {
+t('an urgent job at the end of such a backlog runs first', async () => {
   const { order } = await simulate((thread, clock) => afterDowntime(thread, clock, [...BACKLOG, 1]));
-  const place = order.indexOf(BACKLOG.length);
-  assert.ok(place >= 0 && place < BACKLOG.length / 2, `${place} jobs ran before it`);
+  assert.is(order.indexOf(BACKLOG.length), 0);
 });
 
 t('a flood of short jobs does not keep the starts of a slow type unstored', async () => {

@@ -44,8 +44,8 @@ export interface NotingSubscription extends Subscription {
   /** Like `offsetsOf`, for inputs that are read as one partition. Its end includes the events that have no offset there yet. */
   leftoversOf?(): Promise<PartitionOffsets>;
   readonly inputs?: OrderedInputs;
-  /** False only if no event that is still to be pulled has a `priority`. */
-  mayHavePriority?(): boolean;
+  /** False only if no event that is still to be pulled has a `priority`, apart from those before each partition's `from`. */
+  mayHavePriority?(from: (partition: number) => number): boolean;
   /** From now on, exactly these partitions deliver nothing. */
   pausePartitions?(partitions: ReadonlySet<number>): void;
   /** The first offset that it has not fetched. Null for a partition of another member. */

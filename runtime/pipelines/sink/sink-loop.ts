@@ -145,7 +145,7 @@ export class SinkLoop {
       { step: (now, pass) => this.#start(now, pass), waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
       batchWait,
       intake.guard,
-      tasks && { step: (now) => tasks.order.step(this.#sink.isPaused || tasks.isPaused, now.elapsedMs) },
+      tasks && { step: () => tasks.order.step(this.#sink.isPaused || tasks.isPaused) },
       tasks,
       // Clean up, and make room.
       { step: () => this.#followLoads() },

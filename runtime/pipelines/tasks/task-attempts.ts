@@ -58,12 +58,12 @@ import type { TaskBars } from '../keys/unhandled/task-bars.ts';
 import type { AwaitedCalls } from './awaited-calls.ts';
 import type { DetachedCalls } from './detached-calls.ts';
 import type { EagerStarts } from './eager-starts.ts';
-import type { ResumeOrder } from './resume-order.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import { charsIn, recordsFor, type TaskIntake, type TaskRecords } from './task-records.ts';
 import { TaskReports } from './task-reports.ts';
 import { TaskSuspects } from './task-suspects.ts';
 import type { TripEnds } from './trip-ends.ts';
+import type { UrgentFirst } from './urgent-first.ts';
 
 /** The mean duration covers about this many recent calls. */
 const MEAN_CALLS = 16;
@@ -106,7 +106,7 @@ interface TaskAttemptsOptions extends TaskEnvironment {
   readonly outcomes: TaskOutcomes;
   readonly eager: EagerStarts;
   readonly trips: TripEnds;
-  readonly order: ResumeOrder;
+  readonly order: UrgentFirst;
   readonly detached: DetachedCalls;
   readonly awaited: Pick<AwaitedCalls, 'has' | 'size' | 'tasks' | 'startOf'>;
   /** The task is no longer busy, and has no outcome. */

@@ -41,12 +41,12 @@ import { DetachedCalls } from './detached-calls.ts';
 import { EagerStarts } from './eager-starts.ts';
 import { LoadReleases, mayHaveBegunEarlier } from './load-releases.ts';
 import { OutcomeShortcut } from './outcome-shortcut.ts';
-import { ResumeOrder } from './resume-order.ts';
 import { TaskAttempts, type TaskEnvironment } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
 import { TaskRecords } from './task-records.ts';
 import { TripEnds } from './trip-ends.ts';
 import { UnreadStarts } from './unread-starts.ts';
+import { UrgentFirst } from './urgent-first.ts';
 
 /** How many entries of a partition it takes at a time. */
 const TAKE_MAX = 512;
@@ -77,7 +77,7 @@ export class Tasks implements LeavingTasks {
   readonly attempts: TaskAttempts;
   readonly outcomes: TaskOutcomes;
   readonly eager: EagerStarts;
-  readonly order: ResumeOrder;
+  readonly order: UrgentFirst;
   /** Requests whose time is up, by task id, with the pipeline that replies. `TaskRequests` takes them. */
   readonly overdueRequests = new Map<string, string>();
   /** Whether the stop's timeout has passed. */
@@ -113,7 +113,7 @@ export class Tasks implements LeavingTasks {
     const { unhandled } = options.bars;
     const eager = this.#newEagerStarts(options, records);
     const shortcut = new OutcomeShortcut({ ...options, unhandled });
-    const order = new ResumeOrder({ ...options, unhandled, hasSlot: (key) => queue.hasSlot(key) });
+    const order = new UrgentFirst({ ...options, unhandled, hasSlot: (key) => queue.hasSlot(key) });
     const isCommitDeferred = (task: StoredTask): boolean => eager.isCommitDeferred(task);
     const outcomes = new TaskOutcomes({ ...options, records, clock, shortcut, isCommitDeferred });
     const queue: TaskQueue = new TaskQueue({
@@ -142,7 +142,7 @@ export class Tasks implements LeavingTasks {
     this.eager = eager;
     this.order = order;
     this.#shortcut = shortcut;
-    this.#unread = new UnreadStarts({ ...options, eager });
+    this.#unread = new UnreadStarts({ ...options, eager, order });
     eager.onUndoneTask = ({ ref }) => this.#revoke((task) => task.ref === ref, 'its start was not committed');
     this.queue = queue;
     this.outcomes = outcomes;
@@ -263,6 +263,10 @@ export class Tasks implements LeavingTasks {
 
   get leavesStartsUnread(): boolean {
     return this.#unread.isOn && !this.decisions?.needsStarts;
+  }
+
+  get needsUnread(): boolean {
+    return this.order.needsUnread;
   }
 
   /** Somebody is about to read committed records. See `EagerStarts.reveal`. */

@@ -13,6 +13,7 @@ import { phases } from '../../kit/plugin-phases.ts';
 import type { SinkContext } from '../base/handler/sink-context.ts';
 import type { EagerStarts } from './eager-starts.ts';
 import type { TaskIntake } from './task-records.ts';
+import type { UrgentFirst } from './urgent-first.ts';
 
 /** Once the oldest held start has waited this long, the slots have enough work ahead. */
 const ENOUGH_AHEAD_MS = 500;
@@ -20,6 +21,7 @@ const ENOUGH_AHEAD_MS = 500;
 interface UnreadStartsOptions extends SinkContext {
   readonly intake: TaskIntake;
   readonly eager: Pick<EagerStarts, 'waitingSinceMs'>;
+  readonly order: Pick<UrgentFirst, 'needsUnread'>;
 }
 
 export class UnreadStarts {
@@ -58,12 +60,12 @@ export class UnreadStarts {
   }
 
   get #mustRead(): boolean {
-    const { intake, seams } = this.#options;
+    const { intake, seams, order } = this.#options;
     // We don't see what other processes publish. On a virtual clock, the wait would never end by itself.
     if (intake.store.isShared || seams.clock.isVirtual) return true;
     // Due timers and outcomes wait for the events before them. Another tenant's start, or an urgent one, should get the next slot.
     if (intake.scheduler.counts.overdue > 0 || intake.settings.fairness?.perTenant) return true;
-    return intake.subscription.mayHavePriority();
+    return order.needsUnread;
   }
 
   readonly #onPublished = (events: readonly CloudEvent[]): void => {

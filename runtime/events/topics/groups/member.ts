@@ -179,12 +179,10 @@ export class LogMember extends GroupMember<PartitionCursor> implements NotingSub
     return this.#options.group.lags();
   }
 
-  mayHavePriority(): boolean {
-    let mayHave = false;
-    // Each partition is asked, so that their searches begin together.
-    for (const { priorities, tracker } of this.cursors.values())
-      if (priorities.mayHavePriority(tracker.offsets.next)) mayHave = true;
-    return mayHave;
+  mayHavePriority(from: (partition: number) => number): boolean {
+    for (const { partition, tracker } of this.cursors.values())
+      if (partition.mayHavePriority(tracker.position) && partition.mayHavePriority(from(partition.index))) return true;
+    return false;
   }
 
   /** Waits for a seek, because a reader takes null to mean that nothing is unread. */

@@ -13,7 +13,6 @@ import type { StoredRecords } from '../../../../core/events/records/stored-range
 import { firstOffsetIn, type ReadBatches, readBatches } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
 import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequence.ts';
-import { PrioritySearch } from './priority-search.ts';
 
 /** Bytes of one fetch at most, unless a single batch is larger. With less than producers write meanwhile, a reader never catches up. */
 export const FETCH_BYTES = 512 << 10;
@@ -65,7 +64,6 @@ interface Chunk {
 export class PartitionCursor {
   readonly partition: Partition;
   readonly tracker: OffsetTracker;
-  readonly priorities: PrioritySearch;
   readonly #events: CursorEvents;
   readonly #chunks: Chunk[] = [];
   readonly #stop: readonly (() => void)[];
@@ -80,7 +78,6 @@ export class PartitionCursor {
   constructor(partition: Partition, place: GroupPosition, events: CursorEvents) {
     this.partition = partition;
     this.tracker = new OffsetTracker(place);
-    this.priorities = new PrioritySearch(partition);
     this.#events = events;
     this.#fetchAt = place.offset;
     this.#stop = [
@@ -89,7 +86,6 @@ export class PartitionCursor {
         () => this.#keepsUp,
       ),
       partition.watch(() => this.fetch()),
-      () => this.priorities.stop(),
     ];
   }
 

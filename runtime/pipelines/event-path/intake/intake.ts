@@ -104,7 +104,7 @@ export interface IntakeReader {
   readonly settling: number;
   /** How many events that wait for their commit need no credit. */
   readonly freeEvents: number;
-  readonly tasks: (LeavingTasks & { readonly leavesStartsUnread: boolean }) | null;
+  readonly tasks: (LeavingTasks & { readonly leavesStartsUnread: boolean; readonly needsUnread: boolean }) | null;
   readonly parts: { readonly lingering: LeavingEvents };
   /** A partition is about to move. */
   onLeaving(): void;
@@ -445,14 +445,19 @@ export class Intake {
     const { hasTasks, fairness } = this.settings;
     // A handler with tasks gets through its events quickly, and its slow work waits in the store anyway. So moving its backlog to the
     // store is worth the writes only if an urgent event may be behind that backlog.
-    const isNeedless = hasTasks && fairness?.perTenant === null && !isCrowded && !this.subscription.mayHavePriority();
+    const isNeedless = hasTasks && fairness?.perTenant === null && !isCrowded && !this.#needsUnread;
     if (isNeedless) fair.postponeShelving(elapsedMs);
     else fair.shelve(elapsedMs, this.#isShortOfCredits);
   }
 
-  /** Whether an event with a `priority` may be unread because the events before it hold the credits. */
+  /** Whether an urgent event may be unread because the events before it hold the credits. */
   get mayHoldUpPriority(): boolean {
-    return this.settings.fairness?.priorities === true && this.#isShortOfCredits && this.subscription.mayHavePriority();
+    return this.settings.fairness?.priorities === true && this.#isShortOfCredits && this.#needsUnread;
+  }
+
+  /** See `UrgentFirst.needsUnread`. */
+  get #needsUnread(): boolean {
+    return this.#reader?.tasks?.needsUnread !== false;
   }
 
   get #isShortOfCredits(): boolean {

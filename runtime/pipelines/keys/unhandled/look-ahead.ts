@@ -49,6 +49,11 @@ export class LookAhead {
     return this.#index.size;
   }
 
+  /** It has scanned all events before this offset, or the pipeline has passed them. */
+  get scannedTo(): number {
+    return this.#scannedTo;
+  }
+
   /** The pipeline has passed all events before this offset. */
   passTo(offset: number): void {
     if (offset <= this.#from) return;

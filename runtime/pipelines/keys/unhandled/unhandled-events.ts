@@ -56,6 +56,11 @@ interface Partition {
   position: GroupPosition | null;
 }
 
+export interface ScannedPartition extends Pick<Partition, 'lastOffsets'> {
+  /** The events before this offset are scanned or read. */
+  readonly end: number;
+}
+
 /** The events of a key that were unread at one time. */
 export interface UnreadEvents {
   readonly key: string;
@@ -264,15 +269,29 @@ export class UnhandledEvents {
     return await Promise.all(Array.from({ length: topic.propagator.partitionCount() ?? 1 }, positionOf));
   }
 
-  /** Whether a scan has found an event that is more urgent than this priority, and is still unread. */
-  hasMoreUrgent(priority: number): boolean {
-    for (const { number, isOwn, isCurrent, lastOffsets } of this.#partitions.values()) {
-      if (!isOwn || !isCurrent()) continue;
-      for (const [found, offset] of lastOffsets)
-        if (found < priority && this.isUnread({ partition: number, offset })) return true;
-    }
-    return false;
+  /** What is known now of each partition of this process. */
+  scanned(): ReadonlyMap<number, ScannedPartition> {
+    const { partitions, scheduler } = this.#options.intake;
+    const scannedOf = (number: number): ScannedPartition => {
+      const { lookAhead, lastOffsets } = this.#partition(number);
+      return { end: Math.max(lookAhead.scannedTo, scheduler.timers.nextOf(number)), lastOffsets: new Map(lastOffsets) };
+    };
+    return new Map(partitions.map((number) => [number, scannedOf(number)]));
   }
+
+  /** False only if no unread event is more urgent than the default. */
+  get mayHaveUrgent(): boolean {
+    return this.#options.intake.subscription.mayHavePriority(this.#plainUpTo);
+  }
+
+  /** Scans have found no such event among the unread ones before this offset. */
+  readonly #plainUpTo = (number: number): number => {
+    const known = this.#partitions.get(number);
+    if (!known?.isOwn || !known.isCurrent()) return 0;
+    for (const [priority, offset] of known.lastOffsets)
+      if (priority < DEFAULT_PRIORITY && this.isUnread({ partition: number, offset })) return 0;
+    return known.lookAhead.scannedTo;
+  };
 
   /** Frees the memory for events that the pipeline has read. */
   forgetRead(): void {
@@ -290,7 +309,8 @@ export class UnhandledEvents {
     const lookAhead = new LookAhead({
       scan: (from) => intake.topic.propagator.scanPartition(number, from, signal),
       onEvent: (one) => {
-        if (!isSettled(partition.position ?? NOTHING_SETTLED, one.offset))
+        // The intake may skip a redrive, which then never counts as read.
+        if (one.event.redrivefor === undefined && !isSettled(partition.position ?? NOTHING_SETTLED, one.offset))
           partition.lastOffsets.set(priorityIn(one.event.priority) ?? DEFAULT_PRIORITY, one.offset);
         const delivery = partition.isOwn && scanned.matches(one.event) ? this.#deliveryOf(partition, one) : null;
         if (delivery !== null && this.#willBeHandled([delivery]).length > 0) scanned.add(delivery);

@@ -1,12 +1,9 @@
-import { randomUUID } from 'node:crypto';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { TOPIC_DEFAULTS } from '../../../../../core/events/topics/topic-settings.ts';
 import { MapZnodes } from '../../../../../runtime/app/testing.ts';
 import type { NotingSubscription } from '../../../../../runtime/events/shared/batch-commits.ts';
 import { memoryFileSystem } from '../../../../../runtime/events/storage/segments/memory-file-system.ts';
-import { PrioritySearch } from '../../../../../runtime/events/topics/groups/priority-search.ts';
 import { EventLogWorld } from '../../../../support/event-log-world.ts';
-import { eventually } from '../../../../support/eventually.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('runtime/event-log/unread-priorities');
@@ -26,7 +23,7 @@ t('a member rules out a priority at once for unread events that this process has
   ({ log } = new EventLogWorld(parts));
   await log.openTopic('t');
   const member: NotingSubscription = await log.join('t', 'g', { from: 'start' });
-  const afterPull = async (): Promise<unknown> => await member.pull(1).then(() => member.mayHavePriority?.());
+  const afterPull = async (): Promise<unknown> => await member.pull(1).then(() => member.mayHavePriority?.(() => 0));
   try {
     await publish();
     await publish();
@@ -34,32 +31,6 @@ t('a member rules out a priority at once for unread events that this process has
     await publish({ priority: 1 });
     await publish();
     assert.equal([await afterPull(), await afterPull(), await afterPull()], [true, true, false]);
-  } finally {
-    await log.close();
-  }
-});
-
-t("a search rules out a priority behind an earlier process's last urgent event, until another comes", async () => {
-  const parts = { files: memoryFileSystem(), directory: '/events', znodes: new MapZnodes() };
-  const eventsOf = (...priorities: (number | undefined)[]): CloudEvent[] =>
-    priorities.map((priority) => ({ specversion: '1.0', source: '/t', type: 't', id: randomUUID(), priority }));
-  let { log } = new EventLogWorld(parts);
-  const earlier = await log.openTopic('t', { ...TOPIC_DEFAULTS, partitions: 1 });
-  await earlier.publish(eventsOf(undefined, 1, undefined, undefined), signal);
-  await log.close();
-  ({ log } = new EventLogWorld(parts));
-  try {
-    const topic = await log.openTopic('t');
-    const search = new PrioritySearch(topic.partition(0));
-    const doubts = () => [0, 1, 2, 3].map((from) => search.mayHavePriority(from));
-    await topic.partition(0).visibleEnd();
-    assert.equal(doubts(), [true, true, true, true]);
-    await eventually(() => !search.mayHavePriority(3));
-    assert.equal(doubts(), [true, true, false, false]);
-    await topic.publish(eventsOf(undefined), signal);
-    assert.equal(doubts(), [true, true, false, false]);
-    await topic.publish(eventsOf(1), signal);
-    assert.equal(doubts(), [true, true, true, true]);
   } finally {
     await log.close();
   }
