@@ -68,7 +68,7 @@ function onRefusal(turn: Turn, error: string): void {
 function onCancel(turn: Turn, job: Job, cancel: CancelInput): void {
   if (!isMeantFor(cancel, job, turn.record.next)) return;
   cancelNext(turn, cancel);
-  if (isLater(job.start, cancel)) return;
+  if (isLater(job.start, cancel) || cancel.conditions.spares === job.number) return;
   const { keepRunning, wasRunning } = cancel.conditions;
   if (keepRunning && (wasRunning || turn.stage === 'running')) return;
   const action = rowFor(turn, job).cancel;

@@ -28,6 +28,13 @@ export function readerOf(rules: Rules): RunReader {
       if (run === undefined || run.status === 'not-started') return undefined;
       return { ...run, phase: phaseOf(run, stage, key.nowMs) };
     },
+    nextOf(key, atMs) {
+      const { job, next } = previewed(rules, key) ?? {};
+      if (job === undefined || next === undefined) return undefined;
+      const { event, data } = next.start;
+      const phase = (next.dueAtMs ?? 0) > atMs ? 'delayed' : 'waiting';
+      return { phase, start: { ...event, data: data.value }, behind: job.number };
+    },
     standingOf,
     outcomeOf: (key, wanted) => committedOutcome(loadViewed(key).record, wanted),
     resultIn,
@@ -43,7 +50,7 @@ export function readerOf(rules: Rules): RunReader {
     },
     outlivesCancel: { name: 'waitsFor', value: WAITS_FOR_ON_FAILURE },
     listed(key) {
-      const { record } = key.unhandled.length === 0 ? loadViewed(key) : preview(rules, key, key.unhandled);
+      const record = previewed(rules, key);
       if (record === undefined) return undefined;
       const can = (command: 'retry' | 'cancel') => record.job !== undefined && takes(record.job.phase, command);
       return {
@@ -74,6 +81,10 @@ function committedOutcome(record: JobRecord | undefined, { run, start }: WantedR
     if (wasDropped) return lostOutcome(0);
   }
   return outcomeOf(record, wanted) ?? wanted ?? latestRun(record);
+}
+
+function previewed(rules: Rules, key: CurrentKey): JobRecord | undefined {
+  return (key.unhandled.length === 0 ? loadViewed(key) : preview(rules, key, key.unhandled)).record;
 }
 
 function preview(rules: Rules, key: CurrentKey, events: readonly Delivery[]) {

@@ -34,7 +34,7 @@ export interface RunsBackend {
   /** One page, for a list that reads only a part of each run. */
   keys(request: RunPageRequest): Promise<KeyPage>;
   counts(by: 'phase' | undefined): Promise<RunCounts>;
-  /** Unlike `counts`, it leaves out the starts that are not handled yet. */
+  /** Unlike `counts`, it leaves out the starts that are not handled yet, except by phase in a paused pipeline. */
   countKeys(which: { readonly by: 'status' | 'phase'; readonly prefix: string }): Promise<Record<string, number>>;
   /** Stores a cancel in the topic, behind the key's earlier events. */
   cancel(key: string, conditions: Conditions): Promise<void>;

@@ -30,6 +30,8 @@ export interface Conditions {
   readonly idleStage?: 'waiting' | 'begun' | undefined;
   /** From a decision: the job was running when that was made, and has been interrupted since. */
   readonly wasRunning?: true | undefined;
+  /** A cancel spares the key's job with this number, and is meant for the start that waits behind it. */
+  readonly spares?: number | undefined;
   /** The id of the decision that has sent a retry. */
   readonly decision?: string | undefined;
   /** A retry also ends the backoff after a failed attempt. */

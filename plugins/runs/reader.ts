@@ -60,6 +60,8 @@ export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
   readonly takesEvents?: true;
   /** The run with its `phase`, as it will be once these events are handled. It shows an end only if that is certain. */
   current(key: CurrentKey, events: readonly Delivery[]): WorkflowRun | undefined;
+  /** The start that waits for the end of the key's job, with the phase that it has at this time. */
+  nextOf?(key: CurrentKey, atMs: number): Listing['next'];
   /** From what is committed. A start that the key may have forgotten counts as its latest. @returns only the number of a replaced run */
   outcomeOf(key: CurrentKey, wanted: WantedRun): RunOutcome | number;
   /** What a wait for this open run depends on. Without it or `resultIn`, each change of the key leads to a read. */
@@ -220,7 +222,8 @@ function selectedBy(
   if (!isInTime(filter, startedMs) || (hasMoved && startedMs > atMs)) return undefined;
   if (needsPosition(filter)) {
     const position = positionOf(run && withPhaseAt(atMs, run), reader.retryVersionOf?.(key));
-    if (position === undefined || !hasPosition(filter, key.key, position)) return undefined;
+    if (position === undefined) return undefined;
+    if (!hasPosition(filter, key.key, position)) return cancelOfNext(decision, reader, key);
   }
   if (filter.phase === 'delayed' && isDelayedSince(atMs, reader, key)) return undefined;
   const conditions = conditionsOf(filter, status);
@@ -233,6 +236,17 @@ function selectedBy(
     events.every(({ event }) => event.type === COMMANDS.cancel) && reader.current(key, [])?.id === run?.id;
   const idleStage = events.length === 0 || isSpared() ? reader.idleStageOf?.(key) : undefined;
   return Object.assign(conditions, { idleStage });
+}
+
+/** A job that is not selected may have a start behind it that is. */
+function cancelOfNext(
+  { command, filter, atMs }: DecidedSelection & Selection,
+  reader: RunReader,
+  key: CurrentKey,
+): Conditions | undefined {
+  const next = command === 'cancel' ? reader.nextOf?.(key, atMs) : undefined;
+  if (next === undefined || !hasPosition(filter, key.key, { phase: next.phase, steps: [] })) return undefined;
+  return { ...conditionsOf(filter, undefined), spares: next.behind };
 }
 
 /** Whether the run's wait began after this time. */
@@ -269,6 +283,7 @@ function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {
     }),
     position: positionOf(run, reader.retryVersionOf?.(key)),
     start: run?.event,
+    next: reader.nextOf?.(key, key.nowMs),
   };
 }
 

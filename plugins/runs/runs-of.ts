@@ -304,7 +304,7 @@ export class RunsHandle<Data = unknown, Result = unknown> {
    * Counts work, and the runs that are held or have ended. It reads no runs, so it costs the same for any backlog.
    *
    * `waiting` also includes cancels and other calls that no worker has handled yet, and jobs whose `delayMs` is over. For a job, that
-   * also holds with `by`.
+   * also holds with `by`. While a job's whole pipeline is paused, it counts what the unhandled calls will do, for up to 10,000 keys.
    */
   counts(): Promise<RunCounts>;
   /** Counts the runs in each phase. */

@@ -24,6 +24,8 @@ export interface Selection {
   /** Each selected run has one of these sets of labels. */
   readonly where: readonly { readonly status?: string; readonly problem?: true }[];
   readonly filter: RunFilter;
+  /** See `DecisionRequest`. */
+  readonly mark?: readonly number[] | undefined;
 }
 
 /** The times are those of a run's start. */

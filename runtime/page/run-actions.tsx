@@ -18,7 +18,7 @@ const ACTIONS = {
 type ActionName = keyof typeof ACTIONS;
 
 /** What a dialog needs to know of a run. */
-type Affected = Pick<ListedRun, 'phase' | 'undos' | 'undoCounts' | 'isJob' | 'isChild' | 'retryVersion'>;
+type Affected = Pick<ListedRun, 'phase' | 'startId' | 'undos' | 'undoCounts' | 'isJob' | 'isChild' | 'retryVersion'>;
 
 const ONLY_BACKOFFS =
   ' It is for jobs that wait after a failed attempt. For runs of a workflow, select them in the list.';
@@ -31,13 +31,24 @@ const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts on
 /** @returns how many runs it has changed, and for how many a paused pipeline has stored it */
 async function change(send: Send, action: ActionName, params: Params): Promise<Record<'changed' | 'stored', number>> {
   const [request, more] = action === 'skipUndo' ? ['cancel', { undo: false }] : [action, {}];
-  const counts = await send<Record<string, number>>(`runs.${request}`, { ...params, ...more });
+  const name = `runs.${request}${params.mark === undefined ? '' : 'All'}`;
+  const counts = await send<Record<string, number>>(name, { ...params, ...more });
   return { changed: counts[ACTIONS[action].past] ?? 0, stored: counts.stored ?? 0 };
 }
 
 /** With this, a change spares the keys' later runs. */
 function untilMsOf(runs: readonly ListedRun[]): number {
   return 1 + Math.max(0, ...runs.map(({ started }) => Date.parse(started) || 0));
+}
+
+/** The parameters that name these runs. A cancel may be for a run whose start is not handled, and which has no start time yet. */
+function targetOf(
+  action: ActionName,
+  runs: readonly (readonly [key: string, run: Affected])[],
+  untilMs: number | null,
+) {
+  const keys = runs.map(([key]) => key);
+  return ACTIONS[action].verb === 'Cancel' ? { keys, startIds: runs.map(([, run]) => run.startId) } : { keys, untilMs };
 }
 
 interface OneProps {
@@ -55,8 +66,7 @@ export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps
     async (send: Send): Promise<void> => {
       const { changed, stored } = await change(send, action, {
         pipeline,
-        keys: [run.key],
-        untilMs: untilMsOf([run]),
+        ...targetOf(action, [[run.key, run]], untilMsOf([run])),
         version,
       });
       setStored(stored > 0);
@@ -88,6 +98,7 @@ export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps
         <Repair label="Cancel run" kind="danger" act={act('cancel')}>
           {subject}
           <CancelEffect runs={[run]} />
+          {run.nextPhase !== undefined && <p>The later start that waits for it is cancelled too.</p>}
           <ParentEffect runs={[run]} />
         </Repair>
       )}
@@ -280,24 +291,28 @@ function suffixOf({ action, version }: ManyProps): string {
 }
 
 interface Selection {
-  readonly keys: readonly string[];
-  readonly runs: readonly Affected[];
+  /** By key. */
+  readonly runs: ReadonlyMap<string, Affected>;
   /** Later runs of these keys were not counted. */
-  readonly untilMs: number;
+  readonly untilMs: number | null;
+  /** Set if one request cancels them all, as a handle does. It spares the runs that are started after this mark. */
+  readonly mark?: readonly number[] | undefined;
 }
 
 async function select({ action, version, filter, ticked }: ManyProps, signal: AbortSignal): Promise<Selection> {
   const isCovered = (run: Affected | undefined): boolean => version === undefined || run?.retryVersion === version;
   if (ticked !== null) {
     const runs = ticked.filter((run) => run[ACTIONS[action].can] && isCovered(run));
-    return { keys: runs.map(({ key }) => key), runs, untilMs: untilMsOf(runs) };
+    return { runs: new Map(runs.map((run) => [run.key, run])), untilMs: untilMsOf(runs) };
   }
-  type Page = Pick<Selection, 'runs' | 'untilMs'> & { entries: string[]; next: string | null };
-  const found = new Map<string, Affected>();
+  type Page = Omit<Selection, 'runs'> & { entries: string[]; runs: Affected[]; next: string | null };
+  const runs = new Map<string, Affected>();
+  let mark: Selection['mark'];
   for (let rest = {}; ;) {
     const page = await ask<Page>('runs.select', { ...filter, ...rest, to: action, limit: 500 }, signal);
-    for (const [at, run] of page.runs.entries()) if (isCovered(run)) found.set(page.entries[at] ?? '', run);
-    if (page.next === null) return { keys: [...found.keys()], runs: [...found.values()], untilMs: page.untilMs };
+    mark ??= page.mark;
+    for (const [at, run] of page.runs.entries()) if (isCovered(run)) runs.set(page.entries[at] ?? '', run);
+    if (page.next === null) return { runs, untilMs: page.untilMs, mark };
     rest = { after: page.next, untilMs: page.untilMs };
   }
 }
@@ -315,15 +330,12 @@ function Confirmation(props: ManyProps): JSX.Element {
     return () => closing.abort();
   }, []);
   if (selection === null) return problem === null ? <p class="quiet">Counting…</p> : <Problem text={problem} />;
-  const { keys, runs, untilMs } = selection;
-  const changeSome = async (send: Send, some: readonly string[]): Promise<void> => {
-    const { changed, stored } = await change(send, action, {
-      ...filter,
-      prefix: undefined,
-      untilMs,
-      keys: some,
-      version,
-    });
+  const { untilMs, mark } = selection;
+  const items = [...selection.runs];
+  const runs = items.map(([, run]) => run);
+  const changeSome = async (send: Send, some: Readonly<typeof items>): Promise<void> => {
+    const target = mark === undefined ? { prefix: undefined, ...targetOf(action, some, untilMs) } : { mark };
+    const { changed, stored } = await change(send, action, { ...filter, ...target, version });
     setProgress((last) => ({
       sent: last.sent + some.length,
       changed: last.changed + changed,
@@ -336,20 +348,23 @@ function Confirmation(props: ManyProps): JSX.Element {
     <>
       <div class="consequence">
         <p>
-          {keys.length === 0
+          {runs.length === 0
             ? `No ${ticked === null ? 'run that matches' : 'selected run'} can be ${past}.`
             : `This covers ${phases.map(([phase, count]) => countText(count, `${phase} run`)).join(', ')}.`}
           {action === 'retry' && version === undefined && ticked === null && retryScopeOf(props, runs)}
         </p>
-        {keys.length > 0 && (version === undefined ? <Effect runs={runs} /> : <VersionEffect version={version} />)}
+        {runs.length > 0 && (version === undefined ? <Effect runs={runs} /> : <VersionEffect version={version} />)}
         {verb === 'Cancel' && <ParentEffect runs={runs} />}
-        {keys.length > 0 && verb === 'Cancel' && (filter.phase ?? filter.step) !== undefined && (
+        {runs.length > 0 && verb === 'Cancel' && (filter.phase ?? filter.step) !== undefined && (
           <p>A run that moves on before its cancel arrives is spared.</p>
+        )}
+        {runs.length > 0 && mark !== undefined && filter.phase !== undefined && (
+          <p>It also covers an earlier job whose delay ends before you confirm.</p>
         )}
       </div>
       {progress.sent > 0 && (
         <p role="status">
-          {progress.changed.toLocaleString()} of {countText(keys.length, 'run')} {past}.
+          {progress.changed.toLocaleString()} of {countText(Math.max(runs.length, progress.changed), 'run')} {past}.
           {progress.stored > 0 &&
             ` The pipeline is paused: ${progress.stored} more get their cancels when you resume it.`}
           {progress.changed + progress.stored < progress.sent &&
@@ -357,8 +372,8 @@ function Confirmation(props: ManyProps): JSX.Element {
         </p>
       )}
       <InSteps
-        items={keys}
-        size={CHANGES_AT_ONCE}
+        items={items}
+        size={mark === undefined ? CHANGES_AT_ONCE : runs.length}
         kind={kind}
         labelOf={(left) => `${verb} ${countText(left, 'run')}${suffixOf(props)}`}
         act={changeSome}

@@ -1,7 +1,7 @@
 /** The runs of a workflow or a job: counts by phase, and a list with where each one is or why it has failed. */
 
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
 import type { RunCounts } from '#runtime/app/api/requests/run-requests.js';
@@ -40,11 +40,14 @@ type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error' | 'order'
 export function RunsView({ params, dashboard, refresh }: ViewProps): JSX.Element {
   const { answer: withRuns, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
   const startable = useAnswer<readonly string[]>('runs.startable', {}, REPEAT).answer ?? [];
+  const names = [...(withRuns ?? []), ...startable];
+  // Queues with runs come first, so the order changes. The screen must not switch to another queue by itself.
+  const first = useRef<string | undefined>(undefined);
   if (withRuns === null) return problem === null ? <Loading /> : <Problem text={problem} />;
-  const names = [...withRuns, ...startable];
+  first.current ??= names[0];
   // `status` is in bookmarks.
   const {
-    pipeline = names[0],
+    pipeline = first.current,
     phase = params.status,
     step = '',
     error = '',
@@ -100,7 +103,7 @@ function PauseQueue({ card, onDone }: { readonly card: PipelineCard; readonly on
     isPaused ? send('pipelines.resume', { pipeline }) : send('pipelines.pause', { pipeline, only: 'tasks' });
   return (
     <Action key={`${pipeline} ${isPaused}`} act={(send) => toggle(send).then(onDone)}>
-      {isPaused ? 'Resume queue' : 'Pause queue'}
+      {isPaused ? 'Resume' : 'Pause'} queue {pipeline}
     </Action>
   );
 }
@@ -285,7 +288,7 @@ function useTicks(shown: readonly ListedRun[], filter: string) {
   if (state.filter !== filter) setState({ filter, ids: [] });
   const set = (ids: readonly string[]): void => setState({ filter, ids });
   // The key's next run is not the one that you have ticked.
-  const idOf = ({ key, startedAtMs }: ListedRun): string => `${startedAtMs} ${key}`;
+  const idOf = ({ key, startId }: ListedRun): string => `${startId} ${key}`;
   const changeable = shown.filter((run) => run.canRetry || run.canCancel || run.canSkipUndo || run.canRemove);
   const runs = changeable.filter((run) => state.ids.includes(idOf(run)));
   const isAll = runs.length > 0 && runs.length === changeable.length;
@@ -308,7 +311,8 @@ function useTicks(shown: readonly ListedRun[], filter: string) {
   return { runs: state.ids.length === 0 ? null : runs, one, all, clear: () => set([]) };
 }
 
-function Details({ run: { steps, error, causes = [], phase, isJob } }: { readonly run: ListedRun }): JSX.Element {
+function Details({ run }: { readonly run: ListedRun }): JSX.Element {
+  const { steps, error, causes = [], phase, isJob, nextPhase, behind } = run;
   // To its users, a job has no step `run`.
   const [first, ...others] = steps.filter((step) => !isJob || step !== 'step "run"');
   return (
@@ -320,6 +324,8 @@ function Details({ run: { steps, error, causes = [], phase, isJob } }: { readonl
           {others.length > 0 && <span class="quiet"> and more</span>}
         </div>
       )}
+      {nextPhase !== undefined && <div class="quiet">A later start waits for its end</div>}
+      {behind !== undefined && <div class="quiet">Waits for the end of its key's earlier job</div>}
       {error !== null && <div class={phase === 'cancelled' ? 'quiet' : 'problem'}>{error}</div>}
       {causes.length > 0 && <div class="quiet">Cause: {causes.join(', ')}</div>}
     </>

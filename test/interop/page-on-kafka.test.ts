@@ -140,7 +140,7 @@ t('the jobs that wait in a paused queue are listed, and none runs after "Cancel 
   await confirm.click();
   await see('6 more get their cancels');
   await tab.page.keyboard.press('Escape');
-  await tab.button('Resume queue').click();
+  await tab.button('Resume queue mail').click();
   await tab.page.getByRole('link', { name: 'Cancelled 6' }).waitFor();
   assert.equal(
     await Promise.all(keys.map(phaseOf)),

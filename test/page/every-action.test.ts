@@ -365,7 +365,7 @@ const WALKS: Readonly<Record<string, Walk>> = {
     ],
   },
   'Pause a pipeline': pauseWalk('pipelines?name=mail', 'Pause', true),
-  'Pause a queue': pauseWalk('runs?pipeline=mail', 'Pause queue', true),
+  'Pause a queue': pauseWalk('runs?pipeline=mail', 'Pause queue mail', true),
   Resume: pauseWalk('pipelines?name=mail', 'Resume', false),
 };
 

@@ -36,14 +36,14 @@ t('a queue shows its schedule, and you can end all its backoffs, also in a pause
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   await page.getByText('0 3 29 2 *').waitFor();
   await button('Retry').nth(1).waitFor();
-  await button('Pause queue').click();
-  await button('Resume queue').waitFor();
+  await button('Pause queue mail').click();
+  await button('Resume queue mail').waitFor();
   assert.ok(await mails.isPaused());
   await button('Retry all that match').click();
   await button('Retry 2 runs').click();
   await page.getByText('2 of 2 runs retried').waitFor();
   await page.keyboard.press('Escape');
-  await button('Resume queue').click();
+  await button('Resume queue mail').click();
   await page.getByRole('link', { name: 'Done 2', exact: true }).waitFor();
   assert.is((await mails.get('later'))?.phase, 'delayed');
 });

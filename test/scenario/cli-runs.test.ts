@@ -276,7 +276,7 @@ t(
     assert.equal(await json('runs cancel mail --prefix many/0/ --yes'), { pipeline: 'mail', cancelled: 110 });
     await app.pause('mail');
     await mails.start({}, { key: 'many/unread', delayMs: 3_600_000 });
-    assert.equal(await json('runs cancel mail --prefix many/ --yes'), { pipeline: 'mail', cancelled: 0, stored: 110 });
+    assert.equal(await json('runs cancel mail --prefix many/ --yes'), { pipeline: 'mail', cancelled: 0, stored: 111 });
     await app.resume('mail');
     await eventually(async () => (await app.countStates('mail', { by: 'status', prefix: 'many/' })).cancelled === 221);
   },

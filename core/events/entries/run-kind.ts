@@ -199,6 +199,8 @@ export interface DecisionRequest {
   readonly where: readonly LabelFilter[];
   /** The rest of the selection. Only the `RunKind` reads it. */
   readonly filter: unknown;
+  /** For a cancel: where each partition ended when its runs were counted. It spares the runs that were started since. */
+  readonly mark?: readonly number[] | undefined;
 }
 
 /** What a decision has done. */

@@ -18,7 +18,22 @@ export interface Listing {
   readonly row: RunRow;
   readonly position?: RunPosition | undefined;
   /** The event that has started it. */
-  readonly start?: { readonly time?: string | undefined; readonly data?: unknown } | undefined;
+  readonly start?: ListedStart | undefined;
+  readonly next?: NextJob | undefined;
+}
+
+export interface ListedStart {
+  readonly id: string;
+  readonly time?: string | undefined;
+  readonly data?: unknown;
+}
+
+/** A start that came after its key's job had begun, and waits for that job's end. */
+export interface NextJob {
+  readonly phase: 'waiting' | 'delayed';
+  readonly start: ListedStart;
+  /** The number of the job that it waits for. */
+  readonly behind: number;
 }
 
 /**

@@ -1,9 +1,18 @@
 /** Runs as the web page and the command line reach them: through a handle's backend. Their `RunKind` says what a list shows of each. */
 
 import type { Decided, RunKind } from '../../../../core/events/entries/run-kind.ts';
-import type { Listing, RunPhase, RunPosition, RunRow } from '../../../../core/events/entries/run-listing.ts';
+import type {
+  ListedStart,
+  Listing,
+  RunPhase,
+  RunPosition,
+  RunRow,
+} from '../../../../core/events/entries/run-listing.ts';
+import type { CurrentKey } from '../../../../core/events/entries/viewed-key.ts';
 import { previewOf } from '../../../../core/events/plan/data-preview.ts';
-import { type JobTimes, jobTimesOf } from '../../../../core/events/scheduling/queue-calls.ts';
+import { decisionIdIn } from '../../../../core/events/scheduling/decision.ts';
+import { type JobCall, type JobTimes, jobTimesOf } from '../../../../core/events/scheduling/queue-calls.ts';
+import { PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
 import type { RunsBackend } from '../../../../plugins/runs/backend.ts';
 import { backendOf, queueOf } from '../../../../plugins/runs/backend-of.ts';
 import type { Decision, Names } from '../../../../plugins/runs/queue.ts';
@@ -27,34 +36,80 @@ export interface ListedRun extends RunRow, Omit<RunPosition, 'phase' | 'error'>,
   readonly phase: RunPhase | null;
   /** Set for an ended run. */
   readonly canRemove?: true | undefined;
+  /** Tells it from the other runs of its key. Unlike `started`, it stays the same when the worker handles the start. */
+  readonly startId: string;
+  /** Set while the worker has not handled its start. */
+  readonly isUnhandled?: true | undefined;
+  /** The phase of the start that waits for this job's end. */
+  readonly nextPhase?: RunPhase | undefined;
+  /** Set for such a start: see `NextJob`. */
+  readonly behind?: number | undefined;
 }
 
-const PEEKS_AT_ONCE = 100;
+/** With `startIds`, only those runs pass, and not the later ones of their keys. */
+type OperatorFilter = RunFilter & { readonly startIds?: readonly string[] };
+type KeyListing = Listing & Pick<ListedRun, 'started'>;
 
-function unstartedRun(key: string, run: WorkflowRun): ListedRun {
-  const { time = new Date(0).toISOString(), data } = run.event ?? {};
+const NO_KEYS: ReadonlySet<string> = new Set();
+/** How many keys with unhandled events a list or a selection takes. */
+const UNHANDLED_MAX = 1_000_000;
+
+function startIdOf(start: ListedStart): string {
+  return `${start.time} ${start.id}`;
+}
+
+/** A run that has no record yet began, for its users, when its start was sent. */
+function sentAt({ time = new Date(0).toISOString() }: Partial<ListedStart> = {}) {
+  return { started: time, startedAtMs: Date.parse(time) };
+}
+
+/** A workflow cannot list a run whose start it has not handled. */
+function unstartedListing(key: string, run: WorkflowRun): Listing {
+  const actions = { canRetry: false, canCancel: !hasEnded(run), canSkipUndo: false };
   return {
-    ...rowOf(key, run, { workflow: run.workflow }, { canRetry: false, canCancel: true, canSkipUndo: false }),
-    startedAtMs: Date.parse(time),
-    started: time,
-    phase: run.phase ?? 'waiting',
-    steps: [],
-    undos: [],
-    preview: data === undefined ? undefined : previewOf(data),
+    row: rowOf(key, run, { workflow: run.workflow }, actions),
+    position: { phase: run.phase ?? 'waiting', steps: [], undos: [] },
+    start: run.event,
   };
+}
+
+/** The key's run, and then the job that waits behind it. */
+function runsIn(listing: KeyListing, call: JobCall | undefined): ListedRun[] {
+  const { row, position, start, next, started } = listing;
+  const run: ListedRun = {
+    ...row,
+    ...jobTimesOf(listing, call, wallMs()),
+    ...(position ?? { phase: null, steps: [], undos: [] }),
+    error: position?.error ?? row.error,
+    canRemove: hasEnded(row) || undefined,
+    preview: start?.data === undefined ? undefined : previewOf(start.data),
+    started,
+    startId: start === undefined ? started : startIdOf(start),
+    nextPhase: next?.phase,
+  };
+  if (next === undefined) return [run];
+  const waiting: ListedRun = {
+    ...row,
+    ...sentAt(next.start),
+    ...{ phase: next.phase, steps: [], undos: [], error: null, stack: null, canRetry: false, canCancel: true },
+    preview: next.start.data === undefined ? undefined : previewOf(next.start.data),
+    startId: startIdOf(next.start),
+    behind: next.behind,
+  };
+  return [run, waiting];
 }
 
 /** The runs of one pipeline that pass a filter, in the process of its worker. Create one for each request. */
 export class OperatorRuns {
   readonly host: Runtime;
   readonly pipeline: string;
-  readonly filter: RunFilter;
+  readonly filter: OperatorFilter;
   /** Undefined unless the pipeline is a job or a workflow. */
   readonly kind: RunKind | undefined;
   readonly isJob: true | undefined;
   readonly backend: RunsBackend;
 
-  constructor(host: Runtime, { pipeline, ...filter }: RunFilter & Pick<Names, 'pipeline'>, signal?: AbortSignal) {
+  constructor(host: Runtime, { pipeline, ...filter }: OperatorFilter & Pick<Names, 'pipeline'>, signal?: AbortSignal) {
     const { pipelines } = host;
     this.host = host;
     this.pipeline = pipeline;
@@ -72,68 +127,88 @@ export class OperatorRuns {
     });
   }
 
-  /** Leaves out the keys that have no run, or one outside the filter's times. */
-  async listings(keys: readonly string[]): Promise<(Listing & Pick<ListedRun, 'started'>)[]> {
+  get #peeks() {
+    return peeksOf(this.pipeline, this.host);
+  }
+
+  /** What is committed. Leaves out the keys that have no run. */
+  async listings(keys: readonly string[]): Promise<KeyListing[]> {
     if (keys.length === 0) return [];
-    const found = await peeksOf(this.pipeline, this.host).committed([...new Set(keys)], (key) => {
-      const { started = '' } = key.labels;
-      const listing = isInTime(this.filter, Date.parse(started) || -1) ? this.kind?.listing(key) : undefined;
-      return listing && { ...listing, started };
+    const found = await this.#peeks.committed([...new Set(keys)], (key) => {
+      const listing = this.kind?.listing(key);
+      return listing && { ...listing, started: key.labels.started ?? '' };
     });
     return found.filter((one) => one !== undefined);
   }
 
-  /** The runs of these keys that pass the filter. */
-  async read(keys: readonly string[]): Promise<ListedRun[]> {
-    const { host, pipeline } = this;
-    const listings = await this.listings(keys);
-    const calls = host.pipelines.keys.queueCallsOf(pipeline)?.latest(new Set(keys));
-    const runs = listings.map((listing): ListedRun => {
-      const { row, position, start, started } = listing;
-      return {
-        ...row,
-        ...jobTimesOf(listing, calls?.get(row.key), wallMs()),
-        ...(position ?? { phase: null, steps: [], undos: [] }),
-        error: position?.error ?? row.error,
-        canRemove: hasEnded(row) || undefined,
-        preview: start?.data === undefined ? undefined : previewOf(start.data),
-        started,
-      };
+  /**
+   * For each of these keys, the run that passes the filter, if it has one.
+   * @param unhandled  the keys to show as `get` does. The others show what is committed
+   */
+  async read(keys: readonly string[], unhandled = NO_KEYS): Promise<ListedRun[]> {
+    const unique = [...new Set(keys)];
+    const committed = new Map((await this.listings(unique)).map((listing) => [listing.row.key, listing]));
+    const previewed = unique.filter((key) => unhandled.has(key));
+    const previews = new Map(
+      await this.#peeks.current(previewed, (key) => [key.key, this.#preview(key, committed.get(key.key))] as const),
+    );
+    const calls = this.host.pipelines.keys.queueCallsOf(this.pipeline)?.latest(new Set(keys));
+    return unique.flatMap((key) => {
+      const listing = committed.get(key);
+      const stored = listing === undefined ? [] : runsIn(listing, calls?.get(key));
+      const preview = previews.get(key);
+      const shown = preview === undefined ? stored : runsIn(preview, calls?.get(key));
+      const run = shown.find((one) => this.#passes(one));
+      if (run === undefined) return [];
+      return stored.some(({ startId }) => startId === run.startId) ? run : { ...run, isUnhandled: true };
     });
-    return runs.filter((run) => this.#passes(run));
   }
 
-  /** The runs whose starts wait behind a pause or a backlog, and that pass the filter. No index has them yet. */
-  async unstarted(prefix: string, limit: number): Promise<ListedRun[]> {
-    return await this.#unstartedOf(await peeksOf(this.pipeline, this.host).unhandledKeys(prefix, limit));
-  }
-
-  /** Like `unstarted`, for these keys. */
-  async unstartedAmong(keys: readonly string[]): Promise<ListedRun[]> {
-    // One search costs less than a preview of each key, unless there is a backlog.
-    const unhandled = new Set(await peeksOf(this.pipeline, this.host).unhandledKeys('', keys.length));
-    return await this.#unstartedOf(unhandled.size < keys.length ? keys.filter((key) => unhandled.has(key)) : keys);
-  }
-
-  async #unstartedOf(keys: readonly string[]): Promise<ListedRun[]> {
-    const peeks = peeksOf(this.pipeline, this.host);
-    const found: ListedRun[] = [];
-    for (let at = 0; at < keys.length; at += PEEKS_AT_ONCE) {
-      const some = keys.slice(at, at + PEEKS_AT_ONCE);
-      const committed = await peeks.committed(some, (key) => this.kind?.listing(key));
-      const previews = some.map(async (key, index) => {
-        const run = (await peeks.once(key, { type: 'run' })) as WorkflowRun | undefined;
-        const { row, start } = committed[index] ?? {};
-        const isNew = row === undefined || row.status === 'not-started' || start?.time !== run?.event?.time;
-        return run !== undefined && isNew && !hasEnded(run) ? unstartedRun(key, run) : [];
-      });
-      found.push(...(await Promise.all(previews)).flat());
-    }
-    return found.filter((run) => isInTime(this.filter, Date.parse(run.started)) && this.#passes(run));
+  /** Undefined if the committed run says as much. Only a workflow's `run` knows what other events than a start do. */
+  #preview(key: CurrentKey, committed: KeyListing | undefined): KeyListing | undefined {
+    const run = this.kind?.runOf(key) as WorkflowRun | undefined;
+    if (run?.event === undefined) return undefined;
+    const isNew = committed?.start === undefined || startIdOf(committed.start) !== startIdOf(run.event);
+    const listing = this.isJob ? this.kind?.listing(key) : isNew && unstartedListing(key.key, run);
+    if (!listing) return undefined;
+    if (!isNew) return { ...listing, started: committed.started };
+    const { started, startedAtMs } = sentAt(run.event);
+    return { ...listing, row: { ...listing.row, startedAtMs }, started };
   }
 
   #passes(run: ListedRun): boolean {
-    return (this.filter.status ?? run.status) === run.status && hasPosition(this.filter, run.key, run);
+    const { status, startIds = [] } = this.filter;
+    if (startIds.length > 0 && !startIds.includes(run.startId)) return false;
+    if ((status ?? run.status) !== run.status || !isInTime(this.filter, Date.parse(run.started) || -1)) return false;
+    return hasPosition(this.filter, run.key, run);
+  }
+
+  /** The keys whose events wait behind a pause or a backlog. No index has what those events do. */
+  async unhandledKeys(prefix: string, limit = UNHANDLED_MAX): Promise<ReadonlySet<string>> {
+    return new Set(await this.#peeks.unhandledKeys(prefix, limit));
+  }
+
+  /** Like `unhandledKeys`, for a list. While the pipeline runs, the indexes will have them in a moment. */
+  async pausedKeys(prefix: string, limit?: number): Promise<ReadonlySet<string>> {
+    return this.#peeks.isPaused ? await this.unhandledKeys(prefix, limit) : NO_KEYS;
+  }
+
+  /** Has each of these keys that has unhandled events. */
+  async unhandledAmong(keys: readonly string[]): Promise<ReadonlySet<string>> {
+    // One search costs less than a preview of each key, unless there is a backlog.
+    const unhandled = await this.unhandledKeys('', keys.length);
+    return unhandled.size < keys.length ? unhandled : new Set(keys);
+  }
+
+  /** The keys of running jobs. No index has the starts that wait behind those. */
+  async busyKeys(prefix: string): Promise<readonly string[]> {
+    if (!this.isJob) return [];
+    return (await this.backend.keys({ prefix, after: null, limit: PAGE_KEYS_MAX, where: {}, phase: 'running' })).keys;
+  }
+
+  /** See `DecisionRequest.mark`. */
+  async mark(): Promise<readonly number[] | undefined> {
+    return await this.#peeks.mark();
   }
 
   async hasAny(): Promise<boolean> {
@@ -142,7 +217,7 @@ export class OperatorRuns {
       const { keys } = await this.backend.keys({ prefix: '', after: null, limit: 1, where });
       if ((await this.listings(keys)).length > 0) return true;
     }
-    return false;
+    return (await this.pausedKeys('', 1)).size > 0;
   }
 
   /** A command joins its key's queue, so it need not wait for a busy key. */
@@ -157,6 +232,14 @@ export class OperatorRuns {
       throw new RangeError(`pipeline ${pipeline} is paused: resume it first`);
     // Starts have to pass the operators first.
     if (discarded !== undefined) await this.untilSettled();
-    return await host.pipelines.keys.commandRuns(pipeline, decision);
+    const decided = await host.pipelines.keys.commandRuns(pipeline, decision);
+    return decided.isStored ? { ...decided, count: decided.count + (await this.#countUnstarted(decision)) } : decided;
+  }
+
+  /** A paused pipeline counts only the committed runs that a cancel covers. This counts the others. */
+  async #countUnstarted({ id, prefix }: Decision): Promise<number> {
+    const isCovered = ({ labels: { status }, unhandled }: CurrentKey): boolean =>
+      status !== 'running' && status !== 'held' && unhandled.some(({ replyId }) => decisionIdIn(replyId) === id);
+    return (await this.#peeks.current([...(await this.unhandledKeys(prefix))], isCovered)).filter(Boolean).length;
   }
 }

@@ -38,6 +38,8 @@ const CHANGE = { pipeline, keys: list(text()), ...FILTER };
 const SCOPE = { pipeline, prefix: page.prefix };
 const CHANGE_ALL = { ...SCOPE, ...FILTER };
 const CANCEL = { undo: flag(true), keepRunning: flag(false) };
+const CANCEL_KEYS = { ...CHANGE, ...CANCEL, startIds: list(text()) };
+const CANCEL_ALL = { ...CHANGE_ALL, ...CANCEL, mark: optional(list(number({ min: 0, whole: true }))) };
 const LIST = { pipeline, status: FILTER.status, phase: FILTER.phase, problems: flag(false), reverse: flag(false) };
 const RETRY_ALL = { ...CHANGE_ALL, version, problems: flag(true), onlyAdvised: flag(true) };
 
@@ -57,24 +59,25 @@ export const RUN_REQUESTS = {
     return { entries: (await runs.listings(keys)).map(({ row }) => row), next };
   }),
   /** Counts the runs that have taken their cancels. A paused pipeline takes them later, so it counts those as `stored`. */
-  'runs.cancel': answered('change', { ...CHANGE, ...CANCEL }, async (params, { host }): Promise<Cancelled> => {
+  'runs.cancel': answered('change', CANCEL_KEYS, async (params, { host }): Promise<Cancelled> => {
     const { pipeline, keys, undo, status, phase, step } = params;
     const runs = new OperatorRuns(host, params);
     const { state, discarded } = await host.statusOf(pipeline);
     // Operators may drop a published cancel.
     const canPublish = discarded === undefined;
-    // Read first, so that a start that is handled meanwhile is in both lists, and not in neither.
-    const unstarted = canPublish ? await runs.unstartedAmong(checked(keys)) : [];
-    const isUnstarted = new Set(unstarted.map(({ key }) => key));
-    const committed = (await runs.read(checked(keys))).filter(({ key }) => !isUnstarted.has(key));
-    const chosen = committed.filter((run) => run.canCancel || (!undo && run.canSkipUndo));
+    const found = await runs.read(checked(keys), canPublish ? await runs.unhandledAmong(keys) : undefined);
+    const chosen = found.filter((run) => run.canCancel || (!undo && run.canSkipUndo));
+    const conditionsFor = (run: ListedRun) => ({ ...conditionsOf(params, run.status), spares: run.behind });
     const isStored = state === 'paused' && canPublish;
-    const published = isStored ? [...chosen, ...unstarted] : unstarted;
-    await Promise.all(published.map((run) => runs.backend.cancel(run.key, conditionsOf(params, run.status))));
+    // A command would overtake the run's own start.
+    const { published = [], commanded = [] } = Object.groupBy(chosen, (run) =>
+      isStored || run.isUnhandled ? 'published' : 'commanded',
+    );
+    await Promise.all(published.map((run) => runs.backend.cancel(run.key, conditionsFor(run))));
     if (isStored) return { cancelled: 0, stored: published.length };
     // A command passes a backlog, in which an event may wait that takes its run out of the filter.
-    if (chosen.length > 0 && (status ?? phase ?? step) !== null) await runs.untilSettled();
-    const cancels = chosen.map((run) => runs.backend.command(run.key, 'cancel', conditionsOf(params, run.status)));
+    if (commanded.length > 0 && (status ?? phase ?? step) !== null) await runs.untilSettled();
+    const cancels = commanded.map((run) => runs.backend.command(run.key, 'cancel', conditionsFor(run)));
     return { cancelled: published.length + (await Promise.all(cancels)).filter(Boolean).length };
   }),
   /** Counts the runs that have taken their retries. With `version`, open runs get that first. */
@@ -89,10 +92,11 @@ export const RUN_REQUESTS = {
     await letters.discardOf(retried);
     return { retried: retried.length };
   }),
-  /** Like `runs.cancel`, for all runs that match now. */
-  'runs.cancelAll': answered('change', { ...CHANGE_ALL, ...CANCEL }, async (params, { host }): Promise<Cancelled> => {
+  /** Like `runs.cancel`, for all runs that match now. With the `mark` of `runs.select`, it spares those that were started since. */
+  'runs.cancelAll': answered('change', CANCEL_ALL, async ({ mark, ...params }, { host }): Promise<Cancelled> => {
     const { backend, filter } = new OperatorRuns(host, params);
-    const { count, isStored } = await backend.cancelAll(selectionToCancel({ ...filter, prefix: params.prefix }));
+    const selection = selectionToCancel({ ...filter, prefix: params.prefix });
+    const { count, isStored } = await backend.cancelAll({ ...selection, mark: mark ?? undefined });
     return isStored ? { cancelled: 0, stored: count } : { cancelled: count };
   }),
   /**

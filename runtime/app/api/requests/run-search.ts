@@ -6,7 +6,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { noRuns } from '../../../../core/events/entries/run-listing.ts';
+import { type KeyPage, noRuns } from '../../../../core/events/entries/run-listing.ts';
 import { positionOf as cursorOf } from '../../../../core/events/labels/label-index.ts';
 import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
@@ -18,22 +18,24 @@ import { endsBackoffs, type RunFilter } from '../../../../plugins/runs/selected.
 import { type AdminRequestGroup, answered } from '../../../kit/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { page, peeksOf } from '../../calls/operations/table.ts';
+import { page } from '../../calls/operations/table.ts';
 import { isCancelledWithAll, type ListedRun, OperatorRuns } from './listed-runs.ts';
 
 /**
- * Limits on how many runs we read: `atOnce` in one turn of the event loop, `page` for one page of a search, two for the steps and the
- * causes of an overview, and the last for the starts that are not handled yet.
+ * Limits on how many runs we read: `atOnce` in one turn of the event loop, `selected` likewise for a selection, `page` for one page
+ * of a search, and two for the steps and the causes of an overview.
  */
-const READ_MAX = { atOnce: 100, page: 2000, steps: 50, causes: 10_000, unstarted: 1_000_000 } as const;
+const READ_MAX = { atOnce: 100, selected: 500, page: 2000, steps: 50, causes: 10_000 } as const;
 const GROUPS_MAX = 50;
+/** Begins the cursor of a page that ends among the runs that no index has. */
+const UNINDEXED = 'unindexed/';
 
 /** The most frequent first. */
 export type Groups = readonly (readonly [name: string, runs: number])[];
 
 export interface RunsOverview {
   readonly pipeline: string;
-  /** What a handle's `counts({ by: 'phase' })` returns. */
+  /** What a handle's `counts({ by: 'phase' })` returns, and the starts that wait behind a running job of their key. */
   readonly byPhase: Readonly<Record<RunPhase, number>>;
   /** Keys that have only early events. */
   readonly notStarted: number;
@@ -58,8 +60,9 @@ export const FILTER = {
   untilMs: time,
 };
 const SEARCH = { pipeline, ...FILTER, ...page };
+const SELECT = { ...SEARCH, to: oneOf(['retry', 'cancel', 'remove']) };
 const OVERVIEW = { pipeline: optional(pipeline), prefix: page.prefix };
-type Range = PageRequest & { readonly reverse?: boolean };
+type Range = PageRequest & { readonly reverse?: boolean | undefined };
 type RunPage = { readonly entries: readonly ListedRun[]; readonly next: string | null };
 
 export const RUN_SEARCH_REQUESTS = {
@@ -72,45 +75,75 @@ export const RUN_SEARCH_REQUESTS = {
     return await Promise.all(names.map((pipeline) => overviewOf(new OperatorRuns(host, { pipeline }), prefix, signal)));
   }),
   /** A page may be short or empty although it has a `next`. */
-  'runs.newest': answered('read', SEARCH, async (params, { host, signal }) => {
-    const runs = new OperatorRuns(host, params, signal);
-    return await withUnstarted(runs, params, await newest(runs, params, signal));
-  }),
+  'runs.newest': answered('read', SEARCH, (params, { host, signal }) =>
+    newest(new OperatorRuns(host, params, signal), params, signal),
+  ),
   /** Only this list has the runs without labels. */
-  'runs.byKey': answered('read', { ...SEARCH, reverse: flag(false) }, async (params, { host, signal }) => {
-    const runs = new OperatorRuns(host, params);
-    return await withUnstarted(runs, params, await byKey(runs, params, signal));
-  }),
-  /** The keys that a change of all matching runs would cover, some maybe twice. A retry of all spares the runs that have refused their work. */
-  'runs.select': answered('read', { ...SEARCH, to: oneOf(['retry', 'cancel', 'remove']) }, async (params, { host }) => {
-    const untilMs = Math.min(params.untilMs ?? Infinity, wallMs());
+  'runs.byKey': answered('read', { ...SEARCH, reverse: flag(false) }, (params, { host, signal }) =>
+    byKey(new OperatorRuns(host, params), params, signal),
+  ),
+  /**
+   * The keys that a change of all matching runs would cover, some maybe twice. A retry of all spares the runs that have refused their work.
+   * Pass its `untilMs` to the next pages and to the change. If the first page has a `mark`, pass that to `runs.cancelAll`.
+   */
+  'runs.select': answered('read', SELECT, async ({ to, ...params }, { host }) => {
+    // A run's start time is when the worker handles its start, so it cannot tell which starts of a backlog came before this call.
+    const untilMs = to === 'cancel' ? params.untilMs : Math.min(params.untilMs ?? Infinity, wallMs());
     const matching = new OperatorRuns(host, { ...params, untilMs });
-    const needsProblem = params.to === 'retry' && !endsBackoffs(matching.isJob, params);
-    // Read before any index, so that a start that is handled meanwhile is listed twice, and not missed.
-    const isFirstOfCancel = params.to === 'cancel' && params.after === null;
-    const unstarted = isFirstOfCancel ? await matching.unstarted(params.prefix, READ_MAX.unstarted) : [];
-    const { keys, next } = await matching.backend.keys(
-      requestOf(params, params, needsProblem ? { problem: true } : {}),
-    );
-    const chosen = [...(await matching.read(keys)), ...unstarted].filter((run) => isCoveredBy(params.to, run, params));
-    const runs = chosen.map(({ phase, undos, undoCounts, isJob, isChild, retryVersion }) => ({
+    const mark = to === 'cancel' && params.after === null && emptiesQueue(matching) ? await matching.mark() : undefined;
+    const { entries, next } = await (to === 'cancel' ? toCancel(matching, params) : toChange(matching, params, to));
+    const chosen = entries.filter((run) => isCoveredBy(to, run, params));
+    const runs = chosen.map(({ phase, startId, undos, undoCounts, isJob, isChild, retryVersion }) => ({
       phase,
+      startId,
       undos,
       undoCounts,
       isJob,
       isChild,
       retryVersion,
     }));
-    return { entries: chosen.map(({ key }) => key), runs, next, untilMs };
+    return { entries: chosen.map(({ key }) => key), runs, next, untilMs, mark };
   }),
 } satisfies AdminRequestGroup<Runtime>;
 
-/** The first page begins with the first runs that a pause holds back. Each replaces its key's earlier run. */
-async function withUnstarted(runs: OperatorRuns, range: Range, { entries, next }: RunPage): Promise<RunPage> {
-  const isHeldBack = range.after === null && peeksOf(runs.pipeline, runs.host).isPaused;
-  const unstarted = isHeldBack ? await runs.unstarted(range.prefix, range.limit) : [];
-  const keys = new Set(unstarted.map(({ key }) => key));
-  return { entries: [...unstarted, ...entries.filter(({ key }) => !keys.has(key))], next };
+/**
+ * Whether a cancel can be one decision, as that of a handle is. With any other filter, it names the runs that you have seen. A decision
+ * would also take those that get there while you read the dialog, such as a run that is held meanwhile.
+ */
+function emptiesQueue({ filter: { status, phase, step, error }, isJob }: OperatorRuns): boolean {
+  return (status ?? step ?? error) == null && (phase == null || (phase === 'waiting' && isJob === true));
+}
+
+async function toCancel(runs: OperatorRuns, range: Range): Promise<RunPage> {
+  const isFirst = range.after === null;
+  // Read before any index, so that a start that is handled meanwhile is listed twice, and not missed.
+  const unhandled = isFirst ? await runs.unhandledKeys(range.prefix) : undefined;
+  const others = isFirst ? [...(unhandled ?? []), ...(await keysWithNext(runs, range))] : [];
+  const { keys, next } = await runs.backend.keys(requestOf(runs.filter, range));
+  const entries: ListedRun[] = [];
+  const all = [...new Set([...keys, ...others])];
+  const previewed = unhandled ?? (await runs.unhandledAmong(keys));
+  for (let at = 0; at < all.length; at += READ_MAX.selected)
+    entries.push(...(await runs.read(all.slice(at, at + READ_MAX.selected), previewed)));
+  return { entries, next };
+}
+
+async function toChange(runs: OperatorRuns, range: Range, change: 'retry' | 'remove'): Promise<RunPage> {
+  const needsProblem = change === 'retry' && !endsBackoffs(runs.isJob, runs.filter);
+  const { keys, next } = await runs.backend.keys(requestOf(runs.filter, range, needsProblem ? { problem: true } : {}));
+  return { entries: await runs.read(keys), next };
+}
+
+/** A running job is not in these phases, but the start that waits behind it may be. */
+async function keysWithNext(runs: OperatorRuns, { prefix }: Range): Promise<readonly string[]> {
+  const { phase } = runs.filter;
+  return phase === 'waiting' || phase === 'delayed' ? await runs.busyKeys(prefix) : [];
+}
+
+/** The keys that a list has to read although no index leads to them. `paused` has those with unhandled events. */
+async function unindexedOf(runs: OperatorRuns, range: Range) {
+  const paused = await runs.pausedKeys(range.prefix);
+  return { paused, keys: [...new Set([...paused, ...(await keysWithNext(runs, range))])] };
 }
 
 function isCoveredBy(change: string, run: ListedRun, { status, phase }: RunFilter): boolean {
@@ -127,10 +160,12 @@ function requestOf({ status, phase, step }: RunFilter, { prefix, after, limit, r
 
 async function byKey(runs: OperatorRuns, { limit, ...range }: Range, signal: AbortSignal): Promise<RunPage> {
   const request = requestOf(runs.filter, { ...range, limit: Math.min(limit, READ_MAX.atOnce) });
+  const unindexed = await unindexedOf(runs, request);
   const entries: ListedRun[] = [];
   for (let next = range.after, read = request.limit; ; read += request.limit) {
-    const found = await runs.backend.keys({ ...request, after: next });
-    entries.push(...(await runs.read(found.keys)));
+    const page = { ...request, after: next };
+    const found = withKeys(await runs.backend.keys(page), unindexed.keys, page);
+    entries.push(...(await runs.read(found.keys, unindexed.paused)));
     if (entries.length > limit) return { entries: entries.slice(0, limit), next: entries[limit - 1]?.key ?? null };
     next = found.next;
     if (next === null || entries.length === limit || read >= Math.max(limit, READ_MAX.page)) return { entries, next };
@@ -138,7 +173,42 @@ async function byKey(runs: OperatorRuns, { limit, ...range }: Range, signal: Abo
   }
 }
 
+/** Sorts further keys into an index's page. */
+function withKeys(page: KeyPage, more: readonly string[], { after, limit, reverse }: Range): KeyPage {
+  const isBefore = (a: string, b: string): boolean => (reverse ? a > b : a < b);
+  const isOnPage = (key: string): boolean =>
+    (after === null || isBefore(after, key)) && (page.next === null || !isBefore(page.next, key));
+  const keys = [...new Set([...page.keys, ...more.filter(isOnPage)])].sort((a, b) => (isBefore(a, b) ? -1 : 1));
+  return keys.length > limit ? { keys: keys.slice(0, limit), next: keys[limit - 1] ?? null } : { ...page, keys };
+}
+
+/** The runs that no index has are the newest, so they come first. */
 async function newest(runs: OperatorRuns, range: Range, signal: AbortSignal): Promise<RunPage> {
+  const { after, limit } = range;
+  const unindexed = await unindexedOf(runs, range);
+  const skipped = new Set(unindexed.keys);
+  if (after !== null && !after.startsWith(UNINDEXED)) return await newestInIndex(runs, range, skipped, signal);
+  const keys = unindexed.keys.toReversed();
+  const rest = keys.slice(after === null ? 0 : keys.indexOf(after.slice(UNINDEXED.length)) + 1);
+  const taken = rest.slice(0, Math.max(limit, READ_MAX.page));
+  const found = await readUpTo(limit, taken, (some) => runs.read(some, unindexed.paused), signal);
+  if (found.length >= limit) return { entries: found.slice(0, limit), next: UNINDEXED + found[limit - 1]?.key };
+  if (taken.length < rest.length) return { entries: found, next: UNINDEXED + taken.at(-1) };
+  const { entries, next } = await newestInIndex(
+    runs,
+    { ...range, after: null, limit: limit - found.length },
+    skipped,
+    signal,
+  );
+  return { entries: [...found, ...entries], next };
+}
+
+async function newestInIndex(
+  runs: OperatorRuns,
+  range: Range,
+  skipped: ReadonlySet<string>,
+  signal: AbortSignal,
+): Promise<RunPage> {
   const { limit } = range;
   const { step, error, sinceMs = null, untilMs = null } = runs.filter;
   const needsReading = (step ?? error) !== null;
@@ -147,13 +217,25 @@ async function newest(runs: OperatorRuns, range: Range, signal: AbortSignal): Pr
     started: { since: labelOf(sinceMs), until: labelOf(untilMs) },
     limit: needsReading ? Math.max(limit, READ_MAX.page) : limit,
   });
-  const entries: ListedRun[] = [];
-  for (let at = 0; at < keys.length && entries.length <= limit; at += READ_MAX.atOnce) {
-    entries.push(...(await runs.read(keys.slice(at, at + READ_MAX.atOnce))));
-    await nextTurn(undefined, { signal });
-  }
+  const wanted = keys.filter((key) => !skipped.has(key));
+  const entries = await readUpTo(limit, wanted, (some) => runs.read(some), signal);
   const last = entries.length > limit ? entries[limit - 1] : undefined;
   return { entries: entries.slice(0, limit), next: last ? cursorOf(last.started, last.key) : next };
+}
+
+/** Reads the keys in their order, until it has more runs than the limit. */
+async function readUpTo(
+  limit: number,
+  keys: readonly string[],
+  read: (keys: readonly string[]) => Promise<readonly ListedRun[]>,
+  signal: AbortSignal,
+): Promise<readonly ListedRun[]> {
+  const runs: ListedRun[] = [];
+  for (let at = 0; at < keys.length && runs.length <= limit; at += READ_MAX.atOnce) {
+    runs.push(...(await read(keys.slice(at, at + READ_MAX.atOnce))));
+    await nextTurn(undefined, { signal });
+  }
+  return runs;
 }
 
 async function overviewOf(runs: OperatorRuns, prefix: string, signal: AbortSignal): Promise<RunsOverview> {
@@ -163,6 +245,10 @@ async function overviewOf(runs: OperatorRuns, prefix: string, signal: AbortSigna
   const isQueue = prefix === '' && runs.isJob === true;
   const counts = await (isQueue ? backend.counts('phase') : backend.countKeys({ by: 'phase', prefix }));
   const byPhase = { ...noRuns(), ...counts };
+  if (runs.isJob && byPhase.running > 0) {
+    const busy = await runs.read(await runs.busyKeys(prefix), await runs.pausedKeys(prefix));
+    for (const { nextPhase } of busy) if (nextPhase !== undefined) byPhase[nextPhase] += 1;
+  }
   const range = { prefix, after: null, limit: READ_MAX.causes };
   const heldRuns = new OperatorRuns(host, { pipeline, phase: 'held' });
   const held = byPhase.held === 0 ? [] : (await byKey(heldRuns, range, signal)).entries;

@@ -274,7 +274,7 @@ const operations = {
   ),
 
   peekRunCounts: read({ pipeline, prefix: maybe(page.prefix) }, ({ pipeline, prefix = '' }, host) =>
-    peeksOf(pipeline, host).lists.counts(prefix),
+    peeksOf(pipeline, host).runCounts(prefix),
   ),
 
   peekAbsent: wait(

@@ -6,6 +6,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { AwaitedRun } from '../../../../core/events/entries/run-kind.ts';
+import type { PhaseCounts } from '../../../../core/events/entries/run-listing.ts';
 import { outdates, type Reading, type StateView } from '../../../../core/events/entries/state-view.ts';
 import { type CurrentKey, committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
@@ -33,6 +34,10 @@ import { type Activity, RunLists } from './run-lists.ts';
 /** Another process can finish an event without a record, so a wait for that looks again this often. */
 const OTHERS_POLL_MS = 1000;
 const STAGES_MAX = 1000;
+/** These share their reads of the topic. */
+const READS_AT_ONCE = 500;
+/** A count previews at most so many keys. Each further event counts as a run that waits. */
+const PREVIEWS_MAX = 10_000;
 
 export type KeyStage = readonly [key: string, task: string, stage: TaskStage];
 
@@ -238,6 +243,32 @@ export class Peeks {
   async committed<Value>(keys: readonly string[], read: (key: CurrentKey) => Value): Promise<readonly Value[]> {
     const { currentKey } = await this.#activity('all');
     return await this.#states.show(null, (records) => keys.map((key) => read(currentKey(records, key))));
+  }
+
+  /** Calls `read` for each key as `get` sees it, with its unhandled events. */
+  async current<Value>(keys: readonly string[], read: (key: CurrentKey) => Value): Promise<readonly Value[]> {
+    const values: Value[] = [];
+    for (let at = 0; at < keys.length; at += READS_AT_ONCE)
+      values.push(...(await Promise.all(keys.slice(at, at + READS_AT_ONCE).map((key) => this.#read({ key }, read)))));
+    return values;
+  }
+
+  /** Counts the runs in each phase. A paused pipeline handles no start and no cancel, so we then count what those will do. */
+  async runCounts(prefix: string): Promise<PhaseCounts> {
+    const counts = await this.lists.counts(prefix);
+    if (!this.isPaused) return counts;
+    const keys = await this.unhandledKeys(prefix, PREVIEWS_MAX);
+    const phaseOf = (key: CurrentKey) => this.#states.view?.runs?.runOf(key)?.phase;
+    for (const phase of await this.lists.phasesOf(keys)) counts[phase] = Math.max(0, counts[phase] - 1);
+    for (const phase of await this.current(keys, phaseOf)) if (phase) counts[phase] += 1;
+    if (keys.length === PREVIEWS_MAX && prefix === '')
+      counts.waiting += Math.max(0, ((await this.#sinkNow?.lag()) ?? 0) - PREVIEWS_MAX);
+    return counts;
+  }
+
+  /** @internal See `DecisionRequest.mark`. */
+  async mark(): Promise<readonly number[] | undefined> {
+    return await (await this.#sink()).runs?.decisions.mark();
   }
 
   /** @internal The keys whose events wait behind a pause or a backlog. */

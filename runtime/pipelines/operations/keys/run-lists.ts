@@ -147,6 +147,12 @@ export class RunLists {
     }
   }
 
+  /** The phases in which `counts` has these keys. */
+  async phasesOf(keys: readonly string[]): Promise<readonly RunPhase[]> {
+    const activity = await this.#options.activity('all');
+    return await this.#step(activity, ({ finder }) => keys.flatMap((key) => finder.phaseOf(key) ?? []));
+  }
+
   #activityFor(phase: RunPhase | undefined): Promise<Activity> {
     return this.#options.activity(isEnd(phase) || phase === 'held' ? 'local' : 'all');
   }

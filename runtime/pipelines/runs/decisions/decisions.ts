@@ -10,6 +10,7 @@
  * unswept-jobs.ts has its count, and corrects the lists and the counts.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import {
@@ -54,6 +55,8 @@ interface Storing {
   loads: number | null;
   /** See `Sweep.markFirst`. */
   readonly doubtful: Set<string>;
+  /** Whether events were stored after its mark. Any key may then have a later run. */
+  hasLaterEvents: boolean;
 }
 
 /** What this process's counters have, although it is no work any more. */
@@ -111,7 +114,7 @@ export class Decisions implements CommitPart {
     const { tasks } = this.#options;
     if (this.#sweeps.size + this.#unstored.size >= OPEN_MAX)
       throw new RangeError(`${OPEN_MAX} cancels and retries of selections are unfinished: wait for them first`);
-    const storing: Storing = { loads: null, doubtful: new Set() };
+    const storing: Storing = { loads: null, doubtful: new Set(), hasLaterEvents: false };
     this.#unstored.set(request, storing);
     this.#connect();
     // Tasks that have a slot may not have begun yet.
@@ -130,17 +133,17 @@ export class Decisions implements CommitPart {
   async #store(request: DecisionRequest, storing: Storing): Promise<void> {
     const { intake, tasks, seams } = this.#options;
     const { store, topic } = intake;
-    const { propagator } = topic;
+    const { mark, ...selection } = request;
     const name = decisionNoteName(request);
-    const { topicId, ends: readable } = await this.#options.ends();
-    // An open transaction hides the starts that were stored after it.
-    const ends = propagator.hasWrittenEnds ? Object.fromEntries(await propagator.writtenEnds()) : readable;
+    const { topicId, ends: present } = await this.#ends();
+    const ends = mark === undefined ? present : endsUpTo(mark, present);
+    storing.hasLaterEvents = !isDeepStrictEqual(ends, present);
     const earlier = await store.query(() => store.noteOf(name) ?? store.noteOf(progressNoteName(request.id, 'over')));
     if (earlier !== null) return;
     const running = tasks.attempts.running.filter(({ key }) => barsTasksOf(request, key));
     for (const { key } of running) storing.doubtful.add(key);
     const decision: Decision = {
-      ...request,
+      ...selection,
       atMs: Math.floor(seams.clock.now()),
       topic: topic.name,
       topicId,
@@ -151,6 +154,20 @@ export class Decisions implements CommitPart {
     storing.loads = intake.loads;
     if (store.kind === 'durable') await store.topic.own.create();
     await this.#commit([{ type: 'note', partition: 0, name, text: JSON.stringify(decision), expiresMs: NEVER }]);
+  }
+
+  /** For `DecisionRequest.mark`. */
+  async mark(): Promise<number[]> {
+    const { ends } = await this.#ends();
+    const count = Math.max(0, ...Object.keys(ends).map((partition) => Number(partition) + 1));
+    return numbersBelow(count).map((partition) => ends[partition] ?? 0);
+  }
+
+  async #ends(): Promise<Pick<Decision, 'topicId' | 'ends'>> {
+    const { propagator } = this.#options.intake.topic;
+    const { topicId, ends } = await this.#options.ends();
+    // An open transaction hides the starts that were stored after it.
+    return { topicId, ends: propagator.hasWrittenEnds ? Object.fromEntries(await propagator.writtenEnds()) : ends };
   }
 
   /**
@@ -304,8 +321,8 @@ export class Decisions implements CommitPart {
       onVisitedEarly: this.unswept.onChange,
       isCounting: () => this.unswept.isSurveying,
     });
-    for (const [{ id }, { loads, doubtful }] of this.#unstored)
-      if (id === decision.id && loads === intake.loads) sweep.markFirst(doubtful);
+    for (const [{ id }, { loads, doubtful, hasLaterEvents }] of this.#unstored)
+      if (id === decision.id && loads === intake.loads) sweep.markFirst(hasLaterEvents ? null : doubtful);
     this.#sweeps.set(decision.id, sweep);
     if (sweep.barsTasks && decision.prefix === '') tasks.skipStored();
     queueMicrotask(() => {
@@ -498,6 +515,10 @@ export class Decisions implements CommitPart {
     onChange();
     if (!(await raceAbort(settled, signal))) throw new Error('the commit of the selection was refused: see the log');
   }
+}
+
+function endsUpTo(mark: readonly number[], ends: Decision['ends']): Decision['ends'] {
+  return Object.fromEntries(Object.entries(ends).map(([one, end]) => [one, Math.min(end, mark[Number(one)] ?? 0)]));
 }
 
 function numbersBelow(length: number): number[] {

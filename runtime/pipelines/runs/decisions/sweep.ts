@@ -126,9 +126,9 @@ export class Sweep {
 
   /**
    * The decision was just made here, so nobody has handled an event that this process has not read.
-   * @param doubtful  the keys that have run or got events while it was stored
+   * @param doubtful  the keys that have run or got events while it was stored. Null: any key may have
    */
-  markFirst(doubtful: Set<string>): void {
+  markFirst(doubtful: Set<string> | null): void {
     const { scheduler, hasAllPartitions } = this.#options.intake;
     for (const partition of this.partitions) this.#watchedFrom.set(partition, scheduler.timers.nextOf(partition));
     if (hasAllPartitions) this.#doubtful = doubtful;

@@ -150,13 +150,13 @@ for (const [when, minutes] of [
     assert.equal(calls.slice(0, 3), [1, 10, 2]);
   });
 
-t('commands count as waiting only until they are handled', async () => {
+t('a command does not count as waiting, neither in a paused pipeline nor once it is handled', async () => {
   await open();
   await jobs.pause();
   await jobs.start({ n: 1 }, k);
   await topology.pause('job');
   await jobs.cancel('other');
-  assert.is((await jobs.counts()).waiting, 2);
+  assert.is((await jobs.counts()).waiting, 1);
   await topology.resume('job');
   await jobs.pause();
   assert.match(await failure(jobs.result('k', { timeoutMs: 1000 })), /has not ended/);
