@@ -39,6 +39,8 @@ export interface ConfigFile extends ConfigPart {
 
 /** The first configuration file in this directory; null: none. @throws ConfigError if it cannot be read */
 export async function findConfigFile(directory: string, reading: ConfigReadOptions = {}): Promise<ConfigFile | null> {
+  // An app without any such file need not load cosmiconfig.
+  if (!SEARCH_PLACES.some((place) => existsSync(join(directory, place)))) return null;
   return await fileFrom(explorerFor(reading).search(directory), directory, reading);
 }
 
