@@ -118,7 +118,10 @@ const TABLE: Record<keyof RunsHandle | `${'cancel' | 'retry' | 'remove'} all`, R
   },
   'cancel all': {
     gives: ONE,
-    handle: [['works', 'waits', 'works', 'works'], ({ mails, key }) => mails.cancel({ prefix: key, status: 'failed' })],
+    handle: [
+      ['works', 'paused', 'works', 'works'],
+      ({ mails, key }) => mails.cancel({ prefix: key, status: 'failed' }),
+    ],
     tools: [
       WITH_WORKER,
       'cancel --prefix KEY --status failed --yes',
@@ -134,7 +137,7 @@ const TABLE: Record<keyof RunsHandle | `${'cancel' | 'retry' | 'remove'} all`, R
   },
   'retry all': {
     gives: ONE,
-    handle: [AFTER_PAUSE, ({ mails, key }) => mails.retry({ prefix: key })],
+    handle: [NOT_IN_PAUSE, ({ mails, key }) => mails.retry({ prefix: key })],
     tools: [NOT_IN_PAUSE, 'retry --prefix KEY', 'runs.retryAll', { prefix: 'KEY' }],
   },
   check: { gives: /"checked":1,/, handle: [ALWAYS, ({ app }) => runsOf(app, order).check()] },
@@ -280,7 +283,7 @@ async function outcomesAfterWait(calls: typeof CALLS, place: Place): Promise<(re
     const outcome = await outcomeOf(one, place);
     return [one.key, isBack && outcome === 'works' ? 'waits' : outcome] as const;
   });
-  await mails.counts();
+  await mails.isPaused();
   isBack = true;
   await place.comeBack?.();
   return await Promise.all(outcomes);
