@@ -141,6 +141,7 @@ t('a long key leaves room for the data', async () => {
   const long = 'tenant/acme-corporation/'.repeat(8);
   await app.publish('notes', {
     type: 'com.example.billing.invoice.payment.received',
+    id: crypto.randomUUID(),
     partitionkey: long,
     data: 'the data',
   });
