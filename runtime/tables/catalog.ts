@@ -7,8 +7,8 @@ import { columnsOfSummary, type TableColumn, type TableSpec } from '../../core/e
 export const FILE_FORMAT = 1;
 
 export const CREATE_CATALOG = `
-  create table _tables (name text primary key, spec text not null, derived text not null, state text not null);
-  create table _erasing (pending);
+  create table _tables (name text primary key, state text not null, spec text not null, derived text not null);
+  create table _erasing (number integer primary key);
   pragma user_version = ${FILE_FORMAT}`;
 
 /** A table or a summary. */

@@ -16,7 +16,10 @@ export async function eraseRows(follower: Follower, { keys, ends }: TablesErase,
   const { spec } = follower;
   if (readsTopic(spec) && !isExternal) {
     const before = ends.get(spec.source);
-    if (before !== undefined) await follower.between(() => follower.write({ erasedKeys: { ...keys, ends: before } }));
+    if (before === undefined) return;
+    // The rows of a stopped table may be from an earlier life of its topic, with other offsets.
+    const change = follower.problem === undefined ? { erasedKeys: { ...keys, ends: before } } : { clears: true };
+    await follower.between(() => follower.write(change));
     return;
   }
   // State and brokers tell their readers of an erase. A table that cannot learn of it now loses all its rows.
@@ -25,6 +28,7 @@ export async function eraseRows(follower: Follower, { keys, ends }: TablesErase,
 
 /** Removes the bytes of deleted rows from the file and from SQLite's log. @param overdue  names a statement that will not end soon */
 export async function purge(file: TableFile, overdue: () => string | undefined): Promise<void> {
+  const last = await file.call('lastErase');
   await file.call('purge').catch((error: unknown) => {
     throw Object.assign(unfinished(`${file.path} cannot be written again: ${messageOf(error)}`), {
       errcode: resultCodeOf(error),
@@ -37,7 +41,7 @@ export async function purge(file: TableFile, overdue: () => string | undefined):
       throw unfinished(`a statement still reads the erased rows, until it ends or you restart: ${statement}`);
     if (monotonicMs() > endMs) throw unfinished(`a long statement or another program still reads ${file.path}`);
   }
-  await file.call('endErase');
+  await file.call('endErases', last);
 }
 
 function unfinished(why: string): Error {

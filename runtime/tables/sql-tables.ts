@@ -42,8 +42,8 @@ const REOPENS_MAX = 3;
 /** Measuring the bytes reads the whole file, so it gets only this share of the time. */
 const MEASURING_SHARE = 0.01;
 const KNOWN_STATEMENTS_MAX = 1000;
-/** SQLite's primary result codes. */
-const DAMAGE = Object.values({ CORRUPT: 11, CANTOPEN: 14, NOTADB: 26 });
+/** SQLite's primary result codes. Our own statements get `ERROR` and `CONSTRAINT` only from a file that is not as we left it. */
+const DAMAGE = Object.values({ ERROR: 1, CORRUPT: 11, CONSTRAINT: 19, NOTADB: 26 });
 const DISK_PROBLEMS = new Map<number | null, string>([
   [13, 'the disk is full: free some space'],
   [10, 'its file cannot be read or written: check the disk, its free space and its quota'],
@@ -84,6 +84,7 @@ export class SqlTables {
   #specs: readonly TableSpec[] = [];
   #bytes: ReadonlyMap<string, number> = new Map();
   #measureAtMs = 0;
+  #reopenedMs = -Infinity;
   #isPurging = false;
 
   constructor(pipelines: Pipelines, options: TablesOptions) {
@@ -183,7 +184,8 @@ export class SqlTables {
   }
 
   async #run(opened: Opened, { request, timeoutMs }: Query, given: readonly string[]): Promise<Result | null> {
-    let synced = given.length > 0 ? given : await syncAll(opened, this.#tablesRead.get(request.sql) ?? []);
+    const isCurrent = given.length > 0 && given.every((table) => opened.followers.get(table)?.problem === undefined);
+    let synced = isCurrent ? given : await syncAll(opened, this.#tablesRead.get(request.sql) ?? []);
     while (this.#opened === opened) {
       const read = () => opened.file.read({ request, owners: opened.owners, synced });
       const reply = await this.statements.run(request.sql, timeoutMs, read);
@@ -210,6 +212,9 @@ export class SqlTables {
     if (this.#opened !== opened) return;
     const isDamaged = DAMAGE.includes(resultCodeOf(error) ?? 0);
     if (!isDamaged && opened.file.isUsable) return;
+    // A cause that no build removes must not keep the threads busy.
+    if (monotonicMs() < this.#reopenedMs + CHECK_MS) return;
+    this.#reopenedMs = monotonicMs();
     const cause = isDamaged ? `is damaged (${messageOf(error)})` : 'is gone, or its thread has ended';
     this.#pipelines.services.seams.log.warn(`the file of the SQL tables ${cause}, so they are opened or built again`);
     this.#opening = this.#open(isDamaged ? 'delete' : 'close');
@@ -232,7 +237,7 @@ export class SqlTables {
     if (this.#isPurging) return;
     this.#isPurging = true;
     try {
-      if (await opened.file.call('isErasing')) await this.#purge(opened);
+      if ((await opened.file.call('lastErase')) > 0) await this.#purge(opened);
     } catch (error) {
       if (this.#opened === opened) this.#pipelines.services.seams.log.warn(messageOf(error));
       await pause(10 * CHECK_MS, null, { ref: false });

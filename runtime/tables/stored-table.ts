@@ -52,6 +52,8 @@ export class StoredTable {
   readonly #database: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
   #computed: ComputedColumns | undefined;
+  /** What its indexes and summaries were last made for. */
+  #saved: { readonly spec: TableSpec; readonly isBuilt: boolean } | undefined;
 
   constructor(database: DatabaseSync, { spec, derived, state }: Stored) {
     this.#database = database;
@@ -66,7 +68,7 @@ export class StoredTable {
 
   drop(): void {
     for (const { drop } of this.#derived) this.#database.exec(drop);
-    this.#derived = [];
+    [this.#derived, this.#saved] = [[], undefined];
     this.#database.exec(`drop table if exists ${this.#table}`);
     this.#prepared('delete from _tables where name = ?').run(this.spec.name);
   }
@@ -88,19 +90,15 @@ export class StoredTable {
 
   /** Ends each transaction: makes the indexes and summaries that are missing, and stores the state. */
   save(): void {
-    this.dropOutdated();
-    const wanted = this.#wanted();
-    for (const { create } of wanted)
-      if (!this.#derived.some((one) => one.create === create)) this.#database.exec(create);
-    this.#derived = wanted;
+    if (this.#saved?.spec !== this.spec || this.#saved.isBuilt !== this.state.isBuilt) this.#saveDefinition();
     const [key, invalid] = [this.#column('key'), this.#column('invalid')];
     const found = this.#prepared(
       `select ${key} k, ${invalid} i from ${this.#table} where ${invalid} is not null limit 1`,
     ).get();
     this.state.invalid = found && { key: found.k === null ? null : String(found.k), columns: String(found.i) };
     // The catalog gets no key, so that an erase has none to remove there.
-    const texts = [this.spec, this.#derived, { ...this.state, invalid: undefined }].map((one) => JSON.stringify(one));
-    this.#prepared('replace into _tables values (?, ?, ?, ?)').run(this.spec.name, ...texts);
+    const state = JSON.stringify({ ...this.state, invalid: undefined });
+    this.#prepared('update _tables set state = ? where name = ?').run(state, this.spec.name);
   }
 
   put(rows: Iterable<Row>, { isCompacted = false } = {}): void {
@@ -142,6 +140,21 @@ export class StoredTable {
 
   close(): void {
     this.#computed?.close();
+  }
+
+  #saveDefinition(): void {
+    const { spec } = this;
+    this.dropOutdated();
+    const wanted = this.#wanted();
+    for (const { create } of wanted)
+      if (!this.#derived.some((one) => one.create === create)) this.#database.exec(create);
+    this.#derived = wanted;
+    this.#prepared(`replace into _tables values (?, '{}', ?, ?)`).run(
+      spec.name,
+      JSON.stringify(spec),
+      JSON.stringify(wanted),
+    );
+    this.#saved = { spec, isBuilt: this.state.isBuilt };
   }
 
   #deleteWindow(key: string | null, start: string, end: string): void {

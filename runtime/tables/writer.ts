@@ -86,9 +86,9 @@ export class TableWriter {
     });
   }
 
-  /** Whether a change has erased rows since the last whole purge, also in an earlier process. */
-  isErasing(): boolean {
-    return this.#database.prepare('select 1 from _erasing').get() !== undefined;
+  /** The number of the last change with `erases` whose bytes may be left, also from an earlier process. 0 if there is none. */
+  lastErase(): number {
+    return Number(this.#database.prepare('select max(number) number from _erasing').get()?.number ?? 0);
   }
 
   /** Writes the file anew. Even with `secure_delete`, a page may keep old copies of the cells that have moved. Then call `truncateLog`. */
@@ -101,8 +101,9 @@ export class TableWriter {
     return this.#database.prepare('pragma wal_checkpoint(truncate)').get()?.busy === 0;
   }
 
-  endErase(): void {
-    this.#database.exec('delete from _erasing');
+  /** It always writes. That syncs the head of a new log, so no power cut brings the old one back. */
+  endErases(last: number): void {
+    this.#database.exec(`delete from _erasing where number <= ${last}; pragma user_version = ${FILE_FORMAT}`);
   }
 
   close(): void {
@@ -113,7 +114,7 @@ export class TableWriter {
   #erase(table: StoredTable, { erases, erasedKeys }: TableChange): void {
     if (erases !== undefined) {
       table.removeWhere(erasedKeyCheck(erases));
-      this.#database.exec('insert into _erasing values (1)');
+      this.#database.exec('insert into _erasing default values');
     }
     if (erasedKeys === undefined) return;
     const keys = new KeySelection(erasedKeys);

@@ -551,7 +551,9 @@ export class TestTopology extends CoordinatedOperations {
     const [name, params] = args;
     const run = () => this.#localCalls.perform(this.#host, ...args);
     const { access, isLong } = OPERATIONS[name];
-    if (access === 'read') return await (isLong === true ? this.#advanceUntilSettled(run()) : run());
+    // A table's build takes no virtual time.
+    const advances = isLong === true && name !== 'query';
+    if (access === 'read') return await (advances ? this.#advanceUntilSettled(run()) : run());
     this.#onNewWork();
     // The clock must not run while the code loads.
     if (name === 'erase') await import('../pipelines/operations/maintenance/erase.ts');

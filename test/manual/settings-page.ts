@@ -1,6 +1,7 @@
 /** docs/appendix/settings.md: every setting with its default, what it may be, and what it means. */
 
 import { EVENT_RETRY_SETTINGS } from '../../core/events/scheduling/poison.ts';
+import { COLUMN_SETTINGS, SUMMARY_SETTINGS, TABLE_SETTINGS } from '../../core/events/tables/settings.ts';
 import type { Field, Fields, JsonSchema } from '../../core/kit/fields.ts';
 import type { ZooField } from '../../core/kit/zoo-key.ts';
 import { SECTIONS } from '../../runtime/app/config/configuration.ts';
@@ -91,6 +92,9 @@ const PIPELINES: readonly Group[] = [
     settings: pipeline.LIMIT_SETTINGS,
   },
   { title: 'Schemas of topics', about: 'An entry of `schemas`:', settings: TOPIC_SCHEMA_SETTINGS },
+  { title: 'SQL tables', about: 'An entry of `tables`:', settings: TABLE_SETTINGS },
+  { title: 'Columns', about: 'An entry of `columns` is a type, or has:', settings: COLUMN_SETTINGS },
+  { title: 'Summaries', about: 'An entry of `summaries`:', settings: SUMMARY_SETTINGS },
   { title: 'The timeline', about: 'The `timeline` section:', settings: pipeline.TIMELINE_SETTINGS },
 ];
 

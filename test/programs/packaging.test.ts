@@ -166,6 +166,12 @@ t('until its first job has ended, the main thread runs no module of a feature th
   const modules = modulesUntilFirstJob(ROOT);
   assert.ok(modules.includes('tapable') && modules.some((url) => url.endsWith('plugins/job/attempt.js')));
   for (const folder of UNUSED) assert.ok(existsSync(join(ROOT, folder)), `${folder} has moved`);
+  // Of the SQL tables, only the settings and the entry that would load the rest.
+  assert.equal(modules.flatMap((url) => /(?:runtime|core\/events)\/tables\/.*|kit\/sql\/.*/.exec(url) ?? []).sort(), [
+    'core/events/tables/settings.js',
+    'runtime/tables/app-tables.js',
+    'runtime/tables/calls.js',
+  ]);
   assert.equal(
     modules.filter((url) => UNUSED.some((folder) => url.includes(folder))),
     [],

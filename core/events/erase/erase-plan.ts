@@ -22,9 +22,10 @@ export interface EraseOptions {
   /** The pipelines to erase the keys from, each with the topic that it reads. Default: all. */
   readonly pipelines?: readonly string[] | undefined;
   /**
-   * Other topics to erase the keys from. Default: the local topics that those pipelines write under the key of their input. If one of
-   * their outputs may have other keys, the erase rejects until you set this. Without `pipelines`, it also does if data would stay in
-   * another local topic, in state under other keys, or in an operator without `keyOfEntry`.
+   * Other topics to erase the keys from. Default: the local topics that those pipelines write under the key of their input, and
+   * without `pipelines` also the topics that SQL tables read. If one of the pipelines' outputs may have other keys, the
+   * erase rejects until you set this. Without `pipelines`, it also does if data would stay in another local topic,
+   * in state under other keys, or in an operator without `keyOfEntry`.
    */
   readonly topics?: readonly string[] | undefined;
   /** Only reports what it would erase. Default false. */

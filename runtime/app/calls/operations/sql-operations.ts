@@ -8,7 +8,7 @@ import type { SqlAnswer } from '../../../kit/sql/answers.ts';
 import type { SqlRequest } from '../../../kit/sql/requests.ts';
 import { type LiveAnswer, QUERY_TIMEOUT_MS } from '../../../tables/calls.ts';
 import type { Query } from '../../../tables/live-queries.ts';
-import { type Feed, feed, type OperationHost, read, routeOf } from './operation.ts';
+import { type Feed, feed, type OperationHost, routeOf, wait } from './operation.ts';
 import { maybe } from './param-fields.ts';
 
 const anyText = textLike({ expected: 'a string', pattern: /^/ });
@@ -20,7 +20,8 @@ const PARAMS = {
   pipeline: maybe(text()),
 };
 
-export const QUERY = read(
+/** It may wait for a build, and a stop leaves it to the next process. */
+export const QUERY = wait(
   PARAMS,
   async ({ request, timeoutMs }, host, signal): Promise<SqlAnswer> => {
     try {

@@ -53,10 +53,11 @@ export class CommandApp implements AppHost {
   #isEnding = false;
 
   constructor(command: Command, definition: Definition) {
-    const { handlers = [], plugins = [] } = definition.options;
+    const { handlers = [], plugins = [], tables = [] } = definition.options;
     this.#command = command;
     logOf(definition)('info', ADVICE);
     if (handlers.length + plugins.length > 0) logOf(definition)('warn', IGNORED);
+    if (tables.length > 0) logOf(definition)('warn', IGNORED.replace('handlers and plugins', 'tables'));
   }
 
   get isRunning(): boolean {
