@@ -12,7 +12,7 @@ const TOOLS = ['typescript', 'esbuild', 'acorn', 'google-proto-files'];
 const PAGE = 'runtime/page';
 const flags = process.argv.slice(2);
 
-await import('#node-version').catch(({ message }) => {
+await import('../kit/node-version.cjs').catch(({ message }) => {
   console.error(message);
   process.exit(1);
 });
@@ -39,6 +39,7 @@ function compile(options) {
 }
 
 function copyAssets() {
+  cpSync('runtime/kit/node-version.cjs', 'dist/runtime/kit/node-version.cjs');
   cpSync(`${PAGE}/style.css`, `dist/${PAGE}/style.css`);
   // Their package has all of Google's APIs, 76 MB, so only the build depends on it.
   const types = 'google/type';

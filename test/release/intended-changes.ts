@@ -5,4 +5,29 @@
 
 import type { IntendedChange } from './intended-change.ts';
 
-export const INTENDED_CHANGES: readonly IntendedChange[] = [];
+export const INTENDED_CHANGES: readonly IntendedChange[] = [
+  {
+    change: "`consumer` rejects without `ack: 'manual'`",
+    types: [/^(Acknowledgeable|ConsumerOptions)\.ack: /, /\.consumer\(options\)\.ack: /],
+    manual: [194, 221].map(
+      (line) => `programs/pages: test/programs/more-programs.md:${line}: the program does what the page says`,
+    ),
+    examples: ['13-znode-watch'],
+  },
+  {
+    change: 'have lost their type parameter `Ack`',
+    types: [/\.consumer<>: /, /^(AsyncDisposable|AsyncGenerator)\./],
+  },
+  {
+    change: '`PluginApp` requires `advanceTime`',
+    types: [
+      /^(PluginApp|PluginHost\.app)\.(advanceTime|historyOf|backfill|read|query\$?): a (new required member|narrower input)$/,
+      'PluginHooks.storing: a new required member',
+    ],
+  },
+  { change: 'Its type is `number', types: ['ClientPort.clientPort: a wider output'] },
+  { change: 'That internal member is gone', types: ['ParsedSchema.decodeFormat4: a removed name'] },
+  { change: 'Whatever takes a `Date` also takes', types: [/^(Date|KeyChange\.timers\.at)\.\S+: a removed name$/] },
+  { change: 'A plan has the steps `add-table`', types: [/^Plan\.steps\./] },
+  { change: 'its two signatures have changed places', types: ['PluginHost.app.set(znode): a wider output'] },
+];

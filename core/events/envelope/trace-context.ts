@@ -6,7 +6,7 @@
  * Source: W3C Trace Context (Recommendation, 2021), section 3; W3C Baggage; CloudEvents "Distributed Tracing" extension.
  */
 
-import type { EventInit } from './envelope.ts';
+import type { CloudEvent, EventInit } from './envelope.ts';
 
 /** Version 00: trace id, parent id, flags. Ids of only zeros are invalid. */
 const TRACE_PARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?$/;
@@ -30,7 +30,7 @@ function fits(value: unknown, lengthMax: number): value is string {
 }
 
 /** Returns the event with the trace context of `cause`, unless it already has one. */
-export function withTraceOf(cause: Readonly<Record<string, unknown>>, event: EventInit): EventInit {
+export function withTraceOf(cause: CloudEvent | Readonly<Record<string, unknown>>, event: EventInit): EventInit {
   if (event.traceparent !== undefined) return event;
   const trace = traceOf(cause);
   if (trace === null) return event;
