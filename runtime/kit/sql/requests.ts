@@ -16,6 +16,7 @@ export interface SqlRequest {
   readonly parameters: Readonly<Record<string, Parameter>>;
 }
 
+/** The values for a statement: a list for `?`, or an object for names such as `:carrier`. */
 export type SqlParameters = readonly unknown[] | Readonly<Record<string, unknown>>;
 
 /** @throws QueryError */
