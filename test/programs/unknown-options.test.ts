@@ -38,6 +38,7 @@ const LEFT_OUT: readonly (readonly [RegExp, string])[] = [
 const NESTED_LEFT_OUT: readonly (readonly [RegExp, string])[] = [
   [/\.(schema|reply|state|options|input|clock|log|file|concurrency|edited|wanted)$/, 'a value, and not options'],
   [/^startTestEnsemble\(0\)\.from$/, 'a snapshot'],
+  [/\.(historyOf|read)\(\d\)\.(from|to)$/, 'a time'],
   [
     /(consumer?\(1\)\.from|[cC]lient\(\d\)\.retry|connect\(1\)\.retry|Pipelines\.redrive\(0\)\.filter)$/,
     'it needs other options, so a later test has it',
