@@ -51,7 +51,8 @@ function pipelinesOf(runtime: Runtime): string {
 t('a configuration that one process applies runs in all', async () => {
   const [one, two] = [await begin('one', named('a')), await begin('two', named('a'))];
   await one.liveConfig.apply({ content: configOf('one', named('a', 'b')) });
-  await eventually(() => pipelinesOf(two) === 'a b');
+  await eventually(() => two.liveConfig.condition.number === 2);
+  assert.is(pipelinesOf(two), 'a b');
   await two.liveConfig.rollback(1);
   await eventually(() => pipelinesOf(one) === 'a');
   const history = await one.liveConfig.history();

@@ -25,7 +25,6 @@ import { fileError } from './file-content.ts';
 import { type ConfigFile, directoryOf, findConfigFile, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
-import { completeTables } from './tables.ts';
 import { unreadFiles } from './unread-files.ts';
 import { fillVariables, type Placeholders, secretFiller } from './variables.ts';
 
@@ -127,7 +126,9 @@ export async function inspectConfig(options: LoadOptions): Promise<{
   const topics = new Set([...flow.pipelines.map(({ topic }) => topic), ...Object.keys(flow.topics)]);
   const schemas = completeSchemas(sections.schemas ?? {}, topics, { origin: fileOrigin, problems });
   const place = { origin: fileOrigin, directory, problems };
-  const tables = sections.tables && completeTables(sections.tables, { ...flow, ensemble, schemas }, place);
+  const tables =
+    sections.tables &&
+    (await import('./tables.ts')).completeTables(sections.tables, { ...flow, ensemble, schemas }, place);
   for (const section of LIVE_SECTIONS) {
     origins[section] = sections[section] === undefined ? 'default' : fileOrigin;
   }

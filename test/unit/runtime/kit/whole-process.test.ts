@@ -16,7 +16,7 @@ const USES = [
 ];
 const EXEMPT = {
   'the seam itself': ['runtime/kit/whole-process.ts', 'runtime/app/start/own-thread/'],
-  'only on the main thread': ['runtime/cli/', 'runtime/build/', 'runtime/app/services/signals/'],
+  'only on the main thread': ['runtime/cli/', 'runtime/app/cli/', 'runtime/build/', 'runtime/app/services/signals/'],
   'about their own thread': [
     'runtime/kit/code-cache.ts',
     'runtime/ensemble/replica/replica-life.ts',

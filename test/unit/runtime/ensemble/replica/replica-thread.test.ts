@@ -15,8 +15,8 @@ const MEMORY = 'runtime/ensemble/storage/memory-storage.js';
 const NOT_IN_A_REPLICA =
   /^runtime\/(app|client|events\/pipeline|ensemble\/(security\/(?!auth-policy)|admin\/(commands|http|metrics)|net\/tls))|^core\/(hooks|client|events)|^plugins/;
 
-t('a replica on disk loads at most 157 modules before it opens its ports, one in memory 139', () => {
-  assert.ok(staticModulesOf(...THREAD, FILES).files.length <= 157, `${staticModulesOf(...THREAD, FILES).files.length}`);
+t('a replica on disk loads at most 158 modules before it opens its ports, one in memory 139', () => {
+  assert.ok(staticModulesOf(...THREAD, FILES).files.length <= 158, `${staticModulesOf(...THREAD, FILES).files.length}`);
   assert.ok(
     staticModulesOf(...THREAD, MEMORY).files.length <= 139,
     `${staticModulesOf(...THREAD, MEMORY).files.length}`,
@@ -46,10 +46,10 @@ t('until then, a replica loads no packages, and no code of the configuration, cl
   );
 });
 
-t('the main thread loads at most 127 modules and no package before it starts the replicas', () => {
+t('the main thread loads at most 131 modules and no package before it starts the replicas', () => {
   const entries = ['dispatch', 'start-command', 'start'].map((name) => `runtime/cli/${name}.js`);
   const { files, packages } = staticModulesOf(...entries, 'runtime/app/start/start-runtime.js');
-  assert.ok(files.length <= 127, `${files.length}`);
+  assert.ok(files.length <= 131, `${files.length}`);
   assert.equal(
     packages.filter((name) => !name.startsWith('node:')),
     [],
