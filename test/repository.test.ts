@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { INTERNAL_CODES, PUBLIC_CODES } from '../core/kit/error-codes.ts';
+import { packageUrl } from '../runtime/kit/own-files.ts';
 import { ALWAYS, selectTests } from './ci/selection.ts';
 import { readDurations } from './support/durations.ts';
 import { importProblem } from './support/import-rules.ts';
@@ -21,7 +22,7 @@ import {
 import { assert, suite } from './support/suite.ts';
 import { listTestFiles, MAIN_FEATURES, SOAK } from './support/test-files.ts';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
+const root = fileURLToPath(packageUrl(''));
 const files = listProjectFiles(root);
 const sources = readSources(root, files);
 const product = [...sources.values()].filter(({ path }) => /^(core|runtime|plugins)\//.test(path));

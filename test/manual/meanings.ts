@@ -2,14 +2,16 @@
  * What a setting means: the comment above its field, where editors find it too. Comments are read from the sources, and belong to the
  * field itself, whatever object it is spread into.
  */
+
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { Fields } from '../../core/kit/fields.ts';
 import { importAll } from '../../runtime/kit/default-export.ts';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { listProjectFiles } from '../support/source-graph.ts';
 import type { BuiltIn } from './plugins-page.ts';
 
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url)).replace(/\/$/, '');
+const ROOT = fileURLToPath(packageUrl('')).replace(/\/$/, '');
 
 export type Meanings = ReadonlyMap<unknown, string>;
 

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { packageUrl } from '../../runtime/kit/own-files.ts';
 import { PageLinks } from '../support/page-links.ts';
 import { listProjectFiles } from '../support/source-graph.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -14,7 +15,7 @@ const BINARY = /\.(png|gz|tgz|zip|jar|woff2?)$/;
 /** These name the pages of earlier releases, or pages that they make up. */
 const NAMES_OTHER_PAGES = /^test\/(fixtures|release|unit\/(ci|release)|install\/api-reference)\b/;
 
-const root = fileURLToPath(new URL('../../..', import.meta.url));
+const root = fileURLToPath(packageUrl(''));
 const files = listProjectFiles(root);
 const pages = files.filter((path) => PAGE.test(path));
 const written = pages.filter((path) => path.startsWith('docs/') && !GENERATED.test(path));
