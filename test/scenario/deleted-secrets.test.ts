@@ -1,4 +1,4 @@
-/** No request of the page's API shows what a deleted znode has held, however it was deleted. */
+/** No request of the page's API shows what a deleted znode has held, however it was deleted, and a start removes its copy. */
 
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { recordPathOf } from '../../runtime/events/shared/values/kept-texts.ts';
@@ -70,5 +70,34 @@ for (const [who, remove] of Object.entries(DELETIONS)) {
     assert.match(told, /public1/);
   });
 }
+
+t('a start removes the copies that a plain client has left behind, and no others', async () => {
+  const folder = makeTemporaryDirectory('secrets');
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: folder.path };
+  const open = () => start({ config: { ensemble, pipelines: [{ name: 'notes', topic: 'notes' }] }, log() {} });
+  const paths = ['/deleted', '/created-again', '/kept'];
+  let own = await open();
+  const copied = async () => {
+    const client = own.client();
+    const found = await Promise.all(paths.map((path) => client.exists(recordPathOf(path))));
+    return paths.filter((_, at) => found[at] !== null);
+  };
+  try {
+    for (const path of paths) for (const value of ['hunter1', 'hunter2']) await own.set(path, JSON.stringify(value));
+    const plain = own.client();
+    await plain.delete('/deleted');
+    await plain.delete('/created-again');
+    await plain.create('/created-again', '"public"');
+    assert.equal(await copied(), paths);
+    await own.close();
+
+    own = await open();
+    await eventually(async () => (await copied()).length < 2);
+    assert.equal(await copied(), ['/kept']);
+  } finally {
+    await own.close();
+    folder.remove();
+  }
+});
 
 t.run();

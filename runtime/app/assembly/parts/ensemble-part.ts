@@ -68,6 +68,7 @@ export class EnsemblePart implements Part {
     const servesOthers = options.onClaim === undefined && (isPlain || options.pipelines === false);
     await (servesOthers ? this.ownZnodes.serveOthers() : this.ownZnodes.claim());
     await this.seed(config.znodes);
+    if (!servesOthers) this.ownZnodes.forgetDeletedValues();
   }
 
   async stop(): Promise<void> {

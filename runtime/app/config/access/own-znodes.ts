@@ -14,12 +14,13 @@
  */
 
 import { type Acl, OPEN_ACL, Permission } from '../../../../core/ensemble/index.ts';
-import { ConfigError, isOutcome } from '../../../../core/kit/errors.ts';
+import { ConfigError, isOutcome, messageOf } from '../../../../core/kit/errors.ts';
 import type { Client } from '../../../client/client.ts';
 import { deleteSubtree, listPaths, readSubtree } from '../../../client/requests/subtree.ts';
 import { unlessAbsent, unlessExists } from '../../../client/requests/unless-absent.ts';
 import { SYSTEM_SEAMS } from '../../../events/shared/seams.ts';
 import { RECORDS_PATH } from '../../../events/shared/values/kept-texts.ts';
+import { removeLeftRecords } from '../../../events/shared/values/left-records.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { isRetryable, retry } from '../../../kit/retry.ts';
@@ -85,6 +86,14 @@ export class OwnZnodes {
     await this.claim().catch((error: unknown) => {
       if (!(error instanceof ConfigError)) throw error;
       this.#options.log('error', error.message);
+    });
+  }
+
+  /** Call it after `claim`. It reads each record, so a start does not wait for it. */
+  forgetDeletedValues(): void {
+    const { log, signal } = this.#options;
+    this.#patiently(removeLeftRecords).catch((error: unknown) => {
+      if (!signal.aborted) log('warn', `${RECORDS_PATH} may keep the values of deleted znodes: ${messageOf(error)}`);
     });
   }
 
