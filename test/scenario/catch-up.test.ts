@@ -2,7 +2,8 @@
 
 import { connectRuntime } from 'threadkeeper/client';
 import { defineHandler, NonRetryableError, RetryLaterError, UnavailableError } from 'threadkeeper/plugin';
-import { testTopology } from 'threadkeeper/testing';
+import { definePipeline } from 'threadkeeper/streams';
+import { type TestTopology, testTopology } from 'threadkeeper/testing';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { start } from '../support/start-runtime.ts';
@@ -98,6 +99,42 @@ for (const [kind, { propagator, settings }] of Object.entries(KINDS)) {
     await assert.rejects(topology.catchUp('totals', { timeoutMs: HOUR_MS }), /is paused, and has events left/);
   });
 }
+
+/** Counts the orders that pass a call, one call at a time. Ada's call fails at first, and the key `early` waits for a minute. */
+async function openStream() {
+  let failures = 3;
+  const passed: string[] = [];
+  const stream = definePipeline('totals', (from) => {
+    const call = async (_: unknown, { key }: { readonly key: unknown }) => {
+      if (key === 'early' && topology.clock.elapsedMs() < 60_000) throw postponed(60_000);
+      if (key === 'ada' && failures-- > 0) throw new Error('down');
+      return String(key);
+    };
+    from('totals')
+      .mapAsync(call, { concurrency: 1 })
+      .tap((key) => void passed.push(key))
+      .window({ tumbling: { sizeMs: HOUR_MS } })
+      .aggregate({ count: { by: 'count' } })
+      .to('counts');
+  });
+  const topology: TestTopology = await testTopology({ handlers: [stream], realWaitMs: 0 });
+  cleanups.push(() => topology.close());
+  return { topology, passed };
+}
+
+t('in a stream, it waits through the retries of a call, and leaves out a postponed one and all behind it', async () => {
+  const { topology, passed } = await openStream();
+  await topology.publish('totals', [order('ada'), order('early'), ...Array(3000).fill(order('early'))]);
+  await topology.catchUp('totals');
+  assert.equal(passed, ['ada']);
+});
+
+t("advanceTime waits for a stream's postponed call, whose event would be late", async () => {
+  const { topology } = await openStream();
+  await topology.publish('totals', order('early', { time: '2020-01-01T00:00:00Z' }));
+  await topology.advanceTime('totals', '2020-01-02T00:00:00Z');
+  assert.equal([topology.events('counts').length, topology.deadLetters().length], [1, 0]);
+});
 
 for (const priorities of [false, true])
   t(`after a restart, it still tells a stored retry from a stored wait (priorities: ${priorities})`, async () => {

@@ -20,4 +20,6 @@ export interface Progress {
   readonly reached: readonly number[];
   /** Those that get there only if someone releases a parked event. */
   readonly blocked: readonly number[];
+  /** Those of a stream in which all that is left waits behind a call with `usesAttempt: false`. */
+  readonly postponed?: readonly number[];
 }

@@ -95,6 +95,10 @@ export class Sink implements IntakeReader {
     return this.#options.runner.states?.heldBecause ?? this.intake.subscription.heldBecause();
   }
 
+  get postponedPartitions(): readonly number[] {
+    return this.#options.runner.calls?.postponedPartitions ?? [];
+  }
+
   get hasWaitingResults(): boolean {
     return this.#options.runner.resultsOutage != null;
   }

@@ -106,6 +106,8 @@ export interface RunnerCalls {
   readonly outage: string | null;
   /** The step whose call a partition waits for; null if none waits. */
   readonly awaitedStep: string | null;
+  /** The partitions whose first unfinished event waits for a call with `usesAttempt: false`. */
+  readonly postponedPartitions: readonly number[];
   /** Call it after each change. @param mayBegin  if not, events that have begun continue, but without retries */
   step(mayBegin: boolean, retriesAnyway?: boolean): void;
   /** Begins the calls of its queue's next event. @returns whether the queue has to wait for them, and is held until then */

@@ -29,6 +29,8 @@ const NO_PROGRESS: Progress = { reached: [], blocked: [] };
 export interface CatchUpOptions {
   /** Default `finished`. */
   readonly reach?: Reach;
+  /** Also waits for a stream's postponed calls. Set it before you move a stream's time, or their events would be late. */
+  readonly awaitsCalls?: boolean;
   /** What `progressOf` returns in the other processes. */
   readonly others?: ((request: ProgressRequest) => Promise<readonly Progress[]>) | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -104,7 +106,7 @@ async function hasHandled(
   running: RunningPipelines,
   pipeline: string,
   ends: Offsets,
-  { reach = 'finished', others, signal }: CatchUpOptions,
+  { reach = 'finished', awaitsCalls = false, others, signal }: CatchUpOptions,
 ): Promise<boolean> {
   const { halted, store } = intakeOf(running, pipeline);
   if (halted !== null) throw halted;
@@ -115,13 +117,8 @@ async function hasHandled(
     throw new RangeError(
       `pipeline ${pipeline} is blocked by a parked event: fix its cause, and run threadkeeper events release ${pipeline}`,
     );
-  if (
-    coversAll(
-      ends,
-      all.map(({ reached }) => reached),
-    )
-  )
-    return true;
+  const passed = all.flatMap(({ reached, postponed = [] }) => (awaitsCalls ? [reached] : [reached, postponed]));
+  if (coversAll(ends, passed)) return true;
   checkNotHeld(running, pipeline);
   if (running.named(pipeline).status().state === 'paused')
     throw new RangeError(`pipeline ${pipeline} is paused, and has events left: resume it first`);
@@ -175,7 +172,10 @@ async function finishedProgress(running: RunningPipelines, pipeline: string, end
 
   const excused = new Set(postponed.map((event) => queueOf(event).key));
   const ownEnds = endsOf(reached, ends);
-  if (!(await hasBacklog(intake, ownEnds, excused))) return { reached, blocked: [...blocked] };
+  if (!(await hasBacklog(intake, ownEnds, excused))) {
+    const sink = running.named(pipeline).stages.sink?.sink;
+    return { reached, blocked: [...blocked], postponed: sink?.postponedPartitions ?? [] };
+  }
   // Behind a parked timer, a key's events may all be in the index.
   const freeEnds = endsOf(
     reached.filter((one) => !scheduler.parked.stopped.has(one)),

@@ -44,5 +44,5 @@ export async function untilAllIsHandled(
   const { awaited, warnings } = await feedersOf(running, pipeline);
   for (const text of warnings) running.named(pipeline).warn(text);
   for (const name of [...awaited, pipeline])
-    await catchUp(running, name, { others: others.reachedByOthers.bind(others), signal });
+    await catchUp(running, name, { awaitsCalls: true, others: others.reachedByOthers.bind(others), signal });
 }

@@ -78,6 +78,11 @@ export class Call {
     this.resolve = resolve;
     this.reject = reject;
   }
+
+  /** Whether it has asked to wait with `usesAttempt: false`. That lasts through its next attempt, as for a handler's event. */
+  get isPostponed(): boolean {
+    return this.status !== 'ended' && this.failure?.usesAttempt === false && this.failure.isUnavailable !== true;
+  }
 }
 
 /** A call has failed for good. */
@@ -133,6 +138,11 @@ export class CallSlots {
     const { running } = this;
     const retrying = this.calls.size - running;
     return { slots: this.step.concurrency, running, waiting, retrying, retried, calls, totalMs };
+  }
+
+  /** Whether each slot has a call that has asked to wait. */
+  get isPostponed(): boolean {
+    return this.calls.size >= this.step.concurrency && this.calls.values().every((call) => call.isPostponed);
   }
 
   /** Whether another event may begin. A later step has values in advance, so that its slots don't wait for the earlier one's calls. */

@@ -12,6 +12,7 @@
 import { clearImmediate, setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { DeliveredRange, eventsIn } from '../../../../core/events/records/event-range.ts';
+import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import type { Prepared, StepCalls } from '../../../../core/hooks/step-calls.ts';
@@ -68,6 +69,15 @@ export class CallsAhead implements RunnerCalls {
 
   get awaitedStep(): string | null {
     return this.#awaited.size === 0 ? null : this.events.slowestStep;
+  }
+
+  get postponedPartitions(): readonly number[] {
+    const isPostponed = (event: PendingEvent): boolean => {
+      const calling = this.#firstOf(event);
+      const isFirst = event.status === 'queued' && queueOf(event).first === event;
+      return isFirst && calling !== undefined && this.events.isPostponed(calling);
+    };
+    return [...this.#awaited.keys()].filter(isPostponed).map(({ partition }) => partition);
   }
 
   /** The runner's load, in which the calls take the place of its one batch. */

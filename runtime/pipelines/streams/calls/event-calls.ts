@@ -96,6 +96,11 @@ export class EventCalls {
     return firsts.sort((a, b) => a.startedMs - b.startedMs)[0]?.request.step.name ?? null;
   }
 
+  /** Whether one of the event's calls has asked to wait, or gets no slot because of such calls. */
+  isPostponed({ calls }: CallingEvent): boolean {
+    return calls.some((call) => (call.status === 'waiting' ? this.#slotsOf(call.request.step) : call).isPostponed);
+  }
+
   /** @param onPrepared  is not called after `abort` */
   begin(delivery: Delivery, onPrepared: (calling: CallingEvent, prepared: Prepared) => void): CallingEvent {
     const { event, topic } = delivery;
