@@ -32,6 +32,29 @@ export function parseJson(text: string, line?: number): unknown {
   throw new SyntaxError(faultOf(text, line), { cause });
 }
 
+/**
+ * Parses JSON that a user sends us to store. A reader of what another program has stored cannot refuse it, and uses `parseJson`.
+ * @throws SyntaxError as `parseJson`, and for a number such as 1e999, which would be stored as null
+ */
+export function parseJsonInput(text: string): unknown {
+  const value = parseJson(text);
+  const path = pathToInfinity(value);
+  if (path === null) return value;
+  throw new SyntaxError(
+    `the number${path.length > 0 ? ` at ${path.join('.')}` : ''} is too large: write it as a string`,
+  );
+}
+
+function pathToInfinity(value: unknown): string[] | null {
+  if (typeof value !== 'object' || value === null) return value === Infinity || value === -Infinity ? [] : null;
+  const names = Array.isArray(value) ? value.keys() : Object.keys(value);
+  for (const name of names) {
+    const path = pathToInfinity(Reflect.get(value, name));
+    if (path !== null) return [String(name), ...path];
+  }
+  return null;
+}
+
 /** Parses JSON that was accepted earlier, without a depth limit. @throws SyntaxError from JSON.parse */
 export function parseStoredJson(text: string): unknown {
   const value: unknown = JSON.parse(text);

@@ -4,6 +4,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { PHASES } from '../../core/events/entries/run-listing.ts';
 import { TOPIC_PARTITIONS_MAX } from '../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../core/kit/errors.ts';
+import { parseJsonInput } from '../../core/kit/json-text.ts';
 import { parseKafkaAddress } from '../events/moves.ts';
 import { wallMs } from '../kit/clock.ts';
 import type { ReleaseMode } from '../pipelines/event-path/executor.ts';
@@ -424,7 +425,7 @@ function runsCommand(runs: Command, name: string, description: string): Command 
 
 function jsonData(text: string): { readonly data: unknown } {
   try {
-    return { data: JSON.parse(text) };
+    return { data: parseJsonInput(text) };
   } catch (error) {
     throw new InvalidArgumentError(`expected JSON: ${messageOf(error)}`);
   }

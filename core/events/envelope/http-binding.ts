@@ -8,7 +8,7 @@
  */
 
 import { messageOf } from '../../kit/errors.ts';
-import { parseJson as readJson } from '../../kit/json-text.ts';
+import { parseJsonInput } from '../../kit/json-text.ts';
 import { decodeText, isEncoding, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, EventFormatError, isRecord, parseEvent, withoutNulls } from './envelope.ts';
 import { traceOf } from './trace-context.ts';
@@ -99,7 +99,7 @@ function plainValue(contentType: string, body: Uint8Array): unknown {
 function jsonIn(text: string): unknown {
   if (/^\s*(?:\[\s*)?\{\s*["}]/.test(text)) return parseText(text, 'the body');
   try {
-    return /^\s*\[/.test(text) ? readJson(text) : undefined;
+    return /^\s*\[/.test(text) ? parseJsonInput(text) : undefined;
   } catch {
     return undefined;
   }
@@ -238,7 +238,7 @@ function charsetOf(contentType: string): string | undefined {
 
 function parseText(text: string, place: string): unknown {
   try {
-    return readJson(text);
+    return parseJsonInput(text);
   } catch (error) {
     throw new HttpEventError(400, `${place}: invalid JSON: ${messageOf(error)}`);
   }

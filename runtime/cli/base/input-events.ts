@@ -11,7 +11,7 @@ import {
   withoutNulls,
 } from '../../../core/events/envelope/envelope.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
-import { parseJson } from '../../../core/kit/json-text.ts';
+import { parseJsonInput } from '../../../core/kit/json-text.ts';
 import { isWhole } from '../../../core/kit/properties.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { UsageError } from './asking.ts';
@@ -65,7 +65,7 @@ function* readAll(
 
 /** @throws SyntaxError for invalid JSON */
 export function readEventText(text: string, { isText = false, ...options }: EventTextOptions): readonly InputEvent[] {
-  const value: unknown = isText ? text : parseJson(text);
+  const value: unknown = isText ? text : parseJsonInput(text);
   const isBatch = Array.isArray(value) && value.length > 0 && value.every(isCloudEvent);
   return isBatch ? value.map((event) => inputEvent(event, options)) : [inputEvent(value, options)];
 }

@@ -4,7 +4,7 @@ import { isRecord } from '../../../core/events/envelope/envelope.ts';
 import { stateChangeOf } from '../../../core/events/results/state-change.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
-import { parseJson } from '../../../core/kit/json-text.ts';
+import { parseJsonInput } from '../../../core/kit/json-text.ts';
 import { nearestName } from '../../../core/kit/nearest-name.ts';
 import { perform, unlessAway } from '../../app/calls/link/admin-calls.ts';
 import { type Outcome, valueIn } from '../../app/calls/link/messages.ts';
@@ -136,7 +136,7 @@ async function* readBatches(fail: (line: number, message: string) => void): Asyn
   for await (const lines of readInputLines(process.stdin, fail, LINE_BYTES_MAX)) {
     for (const { text, number } of lines) {
       try {
-        const line = parseJson(text);
+        const line = parseJsonInput(text);
         for (const name of extraFieldsOf(line)) {
           if (ignored.has(name) || ignored.size === IGNORED_NAMED_MAX) continue;
           ignored.add(name);
@@ -198,7 +198,7 @@ async function send(client: AdminClient, pipeline: string, changes: readonly Cha
 
 function parseArgument(text: string | undefined, name: string): unknown {
   try {
-    return text === undefined ? undefined : parseJson(text);
+    return text === undefined ? undefined : parseJsonInput(text);
   } catch (error) {
     throw new UsageError(`${name} is not valid JSON (a string needs double quotes): ${messageOf(error)}`);
   }

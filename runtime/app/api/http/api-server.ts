@@ -9,7 +9,7 @@ import type http from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { EvictingBudget } from '../../../../core/kit/evicting-budget.ts';
-import { parseJson } from '../../../../core/kit/json-text.ts';
+import { parseJsonInput } from '../../../../core/kit/json-text.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
 import type { UiSettings } from '../../../ensemble/settings.ts';
 import type { AdminRequests } from '../../../kit/admin/admin-requests.ts';
@@ -238,7 +238,7 @@ export function checkBodySize(bytes: number): void {
 export function parseParams(text: string): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
-    value = parseJson(text);
+    value = parseJsonInput(text);
   } catch (error) {
     throw new TypeError(`the parameters are not valid JSON: ${messageOf(error)}`);
   }

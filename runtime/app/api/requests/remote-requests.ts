@@ -11,7 +11,7 @@ import {
 } from '../../../../core/events/envelope/text-data.ts';
 import type { FollowedPiece, FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import { derived, json, list, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
-import { parseJson } from '../../../../core/kit/json-text.ts';
+import { parseJsonInput } from '../../../../core/kit/json-text.ts';
 import {
   type ConsumerOptions,
   ERROR_CHARS_MAX,
@@ -146,7 +146,7 @@ export const GUEST_REQUESTS = {
 function batched(access: 'traffic' | 'read', route: AdminHandler<Runtime> | undefined): AdminHandler<Runtime> {
   return streamed(access, { requests: list(json()) }, async function* ({ requests }, context: Context) {
     const answer = async (body: unknown): Promise<unknown> => {
-      const params = parseJson(String(body));
+      const params = parseJsonInput(String(body));
       const one = route?.answer(isRecord(params) ? params : {}, context);
       return one?.type === 'value' ? await one.value : null;
     };
