@@ -1,6 +1,8 @@
 /** Adds jobs and asks about them. It never runs one, and takes uploads while the worker is down. */
 
 import { randomUUID } from 'node:crypto';
+import type { Server as HttpServer } from 'node:http';
+import { Server } from 'node:net';
 import { serve } from '@hono/node-server';
 import { type Context, Hono } from 'hono';
 import { basicAuth } from 'hono/basic-auth';
@@ -48,4 +50,8 @@ await app.start();
 const server = serve({ fetch: routes.fetch, hostname: '127.0.0.1', port: Number(PORT) }, ({ port }) =>
   console.log(`the library is at http://127.0.0.1:${port} (admin, ${ADMIN_TOKEN})`),
 );
-process.once('SIGTERM', () => server.close(() => app.stop()));
+process.once('SIGTERM', () => {
+  // server.close() would also drop a connection whose request has not arrived yet.
+  Server.prototype.close.call(server, () => app.stop());
+  setInterval(() => (server as HttpServer).closeIdleConnections(), 1000).unref();
+});

@@ -1,6 +1,7 @@
 /** Starts runs, and asks the workers about them. It runs nothing itself. */
 
 import { createServer } from 'node:http';
+import { Server } from 'node:net';
 import { defineApp } from 'threadkeeper';
 import { runsOf } from 'threadkeeper/workflow';
 import { config, name } from './config.mjs';
@@ -41,4 +42,8 @@ await app.start();
 server.listen(Number(process.env.PORT ?? 3000), '127.0.0.1', () =>
   console.log(`${name} is running at http://127.0.0.1:${server.address().port}`),
 );
-process.once('SIGTERM', () => server.close(() => app.stop()));
+process.once('SIGTERM', () => {
+  // server.close() would also drop a connection whose request has not arrived yet.
+  Server.prototype.close.call(server, () => app.stop());
+  setInterval(() => server.closeIdleConnections(), 1000).unref();
+});
