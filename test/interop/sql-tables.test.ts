@@ -25,7 +25,7 @@ for (const seed of seedsToPlay(1))
     const server = await start({ config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1 } }, log() {} });
     const apps = new Map<Name, App>();
     const appOf = (name: Name): App => apps.getOrInsertComputed(name, define);
-    const folderOf = (name: Name): string => join(directory.path, name === 'web' ? '' : 'workers', name);
+    const folderOf = (name: Name): string => join(directory.path, name);
     let tables = tablesOf('a');
 
     function define(name: Name): App {
@@ -56,7 +56,7 @@ for (const seed of seedsToPlay(1))
     const site: Site = {
       callers: () => [appOf('web'), ...NAMES.slice(1).flatMap((name) => apps.get(name) ?? [])],
       brokers: kafka.address,
-      erasedFrom: join(directory.path, 'workers'),
+      erasedFrom: directory.path,
       async define(changed) {
         tables = changed;
         for (const name of NAMES.slice(1)) await restart(name);

@@ -98,6 +98,7 @@ async function lint(files: readonly string[], flags: ProcessFlags): Promise<Lint
   const seams = { clock: systemClock, random: Math.random, log };
   const written = withPlaceholders(config, loaded.placeholders);
   const linted = await lintPipelines({ config, written, problems, origin, directory, seams });
+  const expressions = await expressionFindings(config, origin);
   // With errors, some pipelines could only seem to be missing.
   const isComparable = problems.length === 0 && (file === null || kindOfFile(file) !== 'zoo.cfg');
   const stored =
@@ -107,12 +108,23 @@ async function lint(files: readonly string[], flags: ProcessFlags): Promise<Lint
     : [];
   return {
     file,
-    findings: [...security, ...linted, ...stored, ...exposures, ...fileWarnings, ...hints],
+    findings: [...security, ...linted, ...expressions, ...stored, ...exposures, ...fileWarnings, ...hints],
     steps: config.pipelines.flatMap((one) => {
       const steps = definedSteps(one) ?? [];
       return steps.length === 0 ? [] : [[one.name, steps] as const];
     }),
   };
+}
+
+async function expressionFindings({ tables }: LoadedConfig['config'], origin: string): Promise<readonly Finding[]> {
+  if (tables === undefined) return [];
+  const { checkExpressions } = await import('../../tables/computed-columns.ts');
+  try {
+    checkExpressions(tables, origin);
+    return [];
+  } catch (error) {
+    return findingsOf(error);
+  }
 }
 
 /** Until an app has started here, nothing shows whether the file is an app's. So an unknown plugin stays an error, and gets a hint. */

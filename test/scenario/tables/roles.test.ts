@@ -115,6 +115,19 @@ t("it works with ownThread, and in a handler's thread", async () => {
   assert.is(exitCode, 0);
 });
 
+t('config lint refuses an expression that a start would refuse', async () => {
+  const config = {
+    tables: { t: { rows: 'latest', columns: { ...columns, twice: { type: 'integer', as: '2 * m' } } } },
+  };
+  writeFileSync(apps.path('.threadkeeperrc.json'), JSON.stringify(config));
+  const { stdout, exitCode } = await runThreadkeeper(['config', 'lint'], {
+    cwd: apps.path(),
+    nodeArgs: process.execArgv,
+  });
+  assert.match(stdout, /^error .*tables\.t\.columns\.twice\.as: .*no such column: m/);
+  assert.is(exitCode, 2);
+});
+
 t('on Kafka, each process has the rows, a web process asks a worker for state, and an erase reaches all', async () => {
   const site = await openKafkaSite(2);
   try {
@@ -133,13 +146,33 @@ t('on Kafka, each process has the rows, a web process asks a worker for state, a
     await seen.until([{ n: 7 }]);
     await away.stop();
     await a.erase('secret-key');
-    for (const name of ['a', 'b']) assert.equal(filesWith(`${site.path}/${name}`, 'secret-key'), []);
+    for (const name of ['a', 'b', 'web']) assert.equal(filesWith(`${site.path}/${name}`, 'secret-key'), []);
     for (const app of [a, b, web, await startApp('web-away'), await startApp('web-new')])
       assert.equal(await app.query(`${SUM} union all select sum(n) from kept`), [{ n: 6 }, { n: 6 }]);
     await eventually(() => filesWith(site.path, 'secret-key').length === 0);
     await b.publish('t', keyed({ 'secret-key': { n: 10 } }));
     assert.equal(await web.query(SUM), [{ n: 16 }]);
     await seen.until([{ n: 16 }]);
+  } finally {
+    await site.close();
+  }
+});
+
+t('on Kafka, an erase waits for each web process that has tables', async () => {
+  const site = await openKafkaSite(2);
+  try {
+    const startApp = (name: string) => site.startApp(name, { handlers: [copy], tables, pipelines: name === 'worker' });
+    const worker = await startApp('worker');
+    const all = [worker, await startApp('web-1'), await startApp('web-2')];
+    // Their periodic checks could be in time once.
+    for (const key of ['secret-1', 'secret-2', 'secret-3']) {
+      await worker.publish('t', keyed({ [key]: { n: 1 } }));
+      for (const app of all) assert.equal(await app.query(SUM), [{ n: 1 }]);
+      assert.not.equal(filesWith(`${site.path}/web-1`, key), []);
+      const { left } = await worker.erase(key);
+      assert.equal(filesWith(site.path, key), []);
+      assert.not.ok(left.some(({ kind }) => kind === 'process'));
+    }
   } finally {
     await site.close();
   }

@@ -177,6 +177,7 @@ export class PipelinesPart implements Part {
       beforeOpen: (checked) => catalog.followLimits(config, checked, 'start'),
       beforeStart: async (pipelines) => {
         options.checkNeeds?.(pipelines.declared);
+        await processes.offerTablesToErases(() => pipelines.maintenance.eraseFromTables());
         await tables.open(pipelines);
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
         this.#show(pipelines);

@@ -1,10 +1,12 @@
 /** Joins the other processes with the same configuration. A process with its own replicas runs alone. */
 
+import { hasCode } from '../../../../core/kit/errors.ts';
 import type { LiveWorkers } from '../../calls/relay/live-workers.ts';
 import type { ProcessStatus } from '../../services/health/process-reports.ts';
 import type { AllProcesses } from '../../services/processes/all-processes.ts';
 import type { Respond } from '../../services/processes/process-calls.ts';
 import type { Processes } from '../../services/processes/processes.ts';
+import type { TableHolder } from '../../services/processes/table-holder.ts';
 import type { CrashesPart } from './crashes-part.ts';
 import type { EnsemblePart } from './ensemble-part.ts';
 import type { Part, PartContext, PartStart } from './part.ts';
@@ -26,6 +28,7 @@ export class ProcessesPart implements Part {
   all: AllProcesses | null = null;
   /** Null with replicas in this process. A web process has it too, although it is no member. */
   workers: LiveWorkers | null = null;
+  #tableHolder: TableHolder | null = null;
   readonly #context: PartContext;
   readonly #uses: Uses;
 
@@ -79,8 +82,23 @@ export class ProcessesPart implements Part {
     ports.add(this.workers);
   }
 
+  /** Call it before the tables open. An erase calls the members anyway. */
+  async offerTablesToErases(eraseRows: () => Promise<void>): Promise<void> {
+    const { ensemble, role } = this.#uses;
+    const { log, signal } = this.#context;
+    if (ensemble.here !== null || role.runsPipelines || role.config.tables === undefined) return;
+    const { TableHolder } = await import('../../services/processes/table-holder.ts');
+    const unlessClosed = (error: unknown) => (hasCode(error, 'RUNTIME_CLOSED') ? false : Promise.reject(error));
+    this.#tableHolder = new TableHolder({
+      connect: (options) => ensemble.client(options),
+      eraseRows: () => eraseRows().then(() => true, unlessClosed),
+      log,
+    });
+    await this.#tableHolder.join(signal);
+  }
+
   async stop(): Promise<void> {
-    await this.membership?.leave();
+    await Promise.all([this.membership?.leave(), this.#tableHolder?.leave()]);
   }
 
   /** For a process without pipelines, on an external ensemble: whether all workers are gone. */

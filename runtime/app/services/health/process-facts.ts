@@ -13,6 +13,8 @@ import { readVersion } from '../../../kit/package-version.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
 
 export const PROCESSES_PATH = '/threadkeeper/processes';
+/** The web processes that have SQL tables, by id. */
+export const TABLE_HOLDERS_PATH = '/threadkeeper/table-holders';
 
 export interface ProcessFacts extends GeneratorHost {
   /** Unlike the name, it never changes and is never reused. */

@@ -1,7 +1,7 @@
 /**
  * Pauses the writes of processes that don't run a topic's pipeline while that topic grows (E580): web processes, and other pools.
  *
- * No worker can list or call a web process. So the worker announces the pause in a znode, and leaves time for open writes to end. If a
+ * No worker can list or call all web processes. So the worker announces the pause in a znode, and leaves time for open writes to end. If a
  * process misses that, the finding `split-state` says so.
  */
 

@@ -40,6 +40,8 @@ interface CallsOptions {
   /** The end of the membership. */
   readonly ended: AbortSignal;
   readonly warn: (error: unknown) => void;
+  /** The parent of the callees' znodes. Default: that of the members. */
+  readonly listedAt?: string;
 }
 
 /** The inbox is a container with an ephemeral child, so the ensemble deletes it after the process's last session. */
@@ -51,9 +53,16 @@ export async function openInbox(client: ObservableClient, id: string): Promise<v
 
 export class ProcessCalls {
   readonly #options: CallsOptions;
+  readonly #listedAt: string;
 
   constructor(options: CallsOptions) {
     this.#options = options;
+    this.#listedAt = options.listedAt ?? PROCESSES_PATH;
+  }
+
+  /** Calls from the same session to the processes of another list. */
+  among(listedAt: string): ProcessCalls {
+    return new ProcessCalls({ ...this.#options, listedAt });
   }
 
   get client(): ObservableClient {
@@ -93,9 +102,9 @@ export class ProcessCalls {
   async list(signal: AbortSignal): Promise<readonly ProcessFacts[]> {
     const { client } = this;
     const factsOf = async (name: string) =>
-      parseFacts(name, (await unlessAbsent(client.getData(`${PROCESSES_PATH}/${name}`)))?.data ?? null) ?? [];
+      parseFacts(name, (await unlessAbsent(client.getData(`${this.#listedAt}/${name}`)))?.data ?? null) ?? [];
     const read = async (): Promise<readonly ProcessFacts[]> => {
-      const [, { children }] = await Promise.all([client.sync(PROCESSES_PATH), client.getChildren(PROCESSES_PATH)]);
+      const [, { children }] = await Promise.all([client.sync(this.#listedAt), client.getChildren(this.#listedAt)]);
       return (await Promise.all([...children].sort().map(factsOf))).flat();
     };
     return await raceAbort(persist(client, read, signal), signal);
@@ -140,7 +149,7 @@ export class ProcessCalls {
       const isGone = ({ data }: ZnodeState): boolean => parseFacts(callee.name, data)?.publicKey !== callee.publicKey;
       return await Promise.race([
         this.#until(path, ({ stat }) => stat?.version !== 0, until).then(({ data }) => sealer.open(data).message),
-        this.#until(`${PROCESSES_PATH}/${callee.name}`, isGone, until).then(() => null),
+        this.#until(`${this.#listedAt}/${callee.name}`, isGone, until).then(() => null),
       ]).finally(() => abort(null));
     });
   }

@@ -7,6 +7,7 @@
  *     /threadkeeper/paused              paused pipelines (lifecycle/pauses.ts)
  *     /threadkeeper/reprocessed         the rounds of reprocessed pipelines (lifecycle/rounds.ts)
  *     /threadkeeper/calls               calls from one to another (process-calls.ts)
+ *     /threadkeeper/table-holders       web processes that an erase has to call (table-holder.ts)
  *     /threadkeeper/write-pause         the last pause of writes for a growth (outside-writes.ts)
  *     /threadkeeper/config/applied      the configuration (live-config/)
  *
@@ -31,12 +32,10 @@ import { APPLIED_PATH } from '../../config/live/config-history.ts';
 import type { LiveConfig } from '../../config/live/live-config.ts';
 import { machineName, makeProcessId, ownFacts, PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
 import { generatorName } from './generator-elections.ts';
-import { Membership, type SharedWork, sessionEnd, takeName } from './membership.ts';
+import { Membership, SESSION_TIMEOUT_MS, type SharedWork, sessionEnd, takeName } from './membership.ts';
 import { CALLS_PATH, openInbox, type ProcessCalls, type Respond } from './process-calls.ts';
 import { Sealer } from './sealing.ts';
 
-/** After this time without a heartbeat, other processes take over. */
-const SESSION_TIMEOUT_MS = 10_000;
 /** How long this process leaves a generator to others after it could not make it. */
 const UNABLE_MS = 60_000;
 

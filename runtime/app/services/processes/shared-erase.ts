@@ -7,7 +7,8 @@
  *     eraseRows  makes its SQL tables follow, now that the leader has hidden the keys' records
  *
  * Nobody finishes before all have forgotten. Otherwise a task in one process could bring a key back in another, and a store would be
- * purged before it has all tombstones. If a partition or a process came or went meanwhile, the round is repeated.
+ * purged before it has all tombstones. If a partition or a process came or went meanwhile, the round is repeated. At the end, the web
+ * processes that have SQL tables get `eraseRows` too.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -24,12 +25,13 @@ import {
   uncoveredIn,
 } from '../../../../core/events/erase/erase-plan.ts';
 import { InterProcessMutex } from '../../../client/recipes/inter-process-mutex.ts';
+import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { PipelinesHost } from '../health/pipelines-host.ts';
-import type { ProcessFacts } from '../health/process-facts.ts';
+import { type ProcessFacts, TABLE_HOLDERS_PATH } from '../health/process-facts.ts';
 import { MESSAGE_BYTES_MAX, type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
 
 const LOCK_PATH = '/threadkeeper/erasing';
@@ -118,6 +120,7 @@ export class SharedErase {
       ];
       if (open.length === 0 && parts.length > 0) {
         const result = parts.map((part) => part.result).reduce(joinResults);
+        for (const { id, name } of await this.#eraseInWebProcesses(calls)) unpurged.set(id, name);
         const left = Array.from(unpurged.values(), (name) => ({
           kind: 'process' as const,
           detail: `process ${name} has left during the erase, so its storeDir may keep the keys' bytes: delete that, or erase again once it runs`,
@@ -139,37 +142,46 @@ export class SharedErase {
 
   #round(calls: ProcessCalls, request: Request) {
     const id = randomUUID();
-    return withAnySignal([], async (signal, end) => {
-      const call = async (process: ProcessFacts, name: keyof SharedErase['responses'], params: object) => {
-        const slow = setTimeout(() => this.#parts.log('warn', `an erase waits for process ${process.name}`), SLOW_MS);
+    return inOneRound(async (signal) => {
+      const call = (process: ProcessFacts, name: keyof SharedErase['responses'], params: object) =>
         // It comes from `responses` in that process.
-        return (await calls
-          .call(process, name, { id, ...params }, signal)
-          .finally(() => clearTimeout(slow))) as Reply<Part>;
-      };
-      const timer = setTimeout(() => end(unfinished('the ensemble does not respond')), ROUND_MS_MAX);
-      try {
-        const asked = await calls.list(signal);
-        let replies = await Promise.all(
-          asked.map((one) => call(one, 'forget', { ...request, isLeader: calls.isOwn(one) })),
-        );
-        for (const next of ['sweep', 'finish'] as const) {
-          if (signal.aborted) break;
-          replies = await Promise.all(replies.map((one) => (one.type === 'value' ? call(one.process, next, {}) : one)));
-        }
-        if (signal.aborted) throw unfinished(problemsIn(replies));
-        const isDone = (one: Reply<Part>): boolean => one.type === 'value' && one.value !== null;
-        const followed = await Promise.all(
-          replies.map((one) => (isDone(one) ? call(one.process, 'eraseRows', {}) : one)),
-        );
-        replies = replies.map((one, at) => (followed[at]?.type === 'value' ? one : (followed[at] ?? one)));
-        const now = await calls.list(signal);
-        return { replies, newcomers: now.filter((one) => !asked.some(({ publicKey }) => publicKey === one.publicKey)) };
-      } finally {
-        clearTimeout(timer);
-        end(new Error('the erase has ended'));
+        this.#awaited(process, calls.call(process, name, { id, ...params }, signal)) as Promise<Reply<Part>>;
+      const asked = await calls.list(signal);
+      let replies = await Promise.all(
+        asked.map((one) => call(one, 'forget', { ...request, isLeader: calls.isOwn(one) })),
+      );
+      for (const next of ['sweep', 'finish'] as const) {
+        if (signal.aborted) break;
+        replies = await Promise.all(replies.map((one) => (one.type === 'value' ? call(one.process, next, {}) : one)));
       }
+      if (signal.aborted) throw unfinished(problemsIn(replies));
+      const isDone = (one: Reply<Part>): boolean => one.type === 'value' && one.value !== null;
+      const followed = await Promise.all(
+        replies.map((one) => (isDone(one) ? call(one.process, 'eraseRows', {}) : one)),
+      );
+      replies = replies.map((one, at) => (followed[at]?.type === 'value' ? one : (followed[at] ?? one)));
+      const now = await calls.list(signal);
+      return { replies, newcomers: now.filter((one) => !asked.some(({ publicKey }) => publicKey === one.publicKey)) };
     });
+  }
+
+  /** See table-holder.ts. @returns the web processes that have left before they were done */
+  #eraseInWebProcesses(members: ProcessCalls): Promise<readonly ProcessFacts[]> {
+    const calls = members.among(TABLE_HOLDERS_PATH);
+    return inOneRound(async (signal) => {
+      const holders = (await unlessAbsent(calls.list(signal))) ?? [];
+      const replies = await Promise.all(
+        holders.map((one) => this.#awaited(one, calls.call(one, 'eraseRows', null, signal))),
+      );
+      const failure = problemsIn(replies.filter(({ type }) => type !== 'gone'));
+      if (failure !== '') throw unfinished(failure);
+      return replies.filter((one) => one.type !== 'value' || one.value !== true).map(({ process }) => process);
+    });
+  }
+
+  #awaited<Value>({ name }: ProcessFacts, reply: Promise<Value>): Promise<Value> {
+    const slow = setTimeout(() => this.#parts.log('warn', `an erase waits for process ${name}`), SLOW_MS);
+    return reply.finally(() => clearTimeout(slow));
   }
 
   /** Lets this process's erase continue until it waits for the others again, or ends. */
@@ -206,6 +218,19 @@ export class SharedErase {
     await Promise.race([untilAborted(forgotten.signal), part]);
     return null;
   }
+}
+
+/** Its calls end with it. */
+function inOneRound<Result>(act: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+  return withAnySignal([], async (signal, end) => {
+    const timer = setTimeout(() => end(unfinished('the ensemble does not respond')), ROUND_MS_MAX);
+    try {
+      return await act(signal);
+    } finally {
+      clearTimeout(timer);
+      end(new Error('the erase has ended'));
+    }
+  });
 }
 
 function unfinished(cause: string): Error {
