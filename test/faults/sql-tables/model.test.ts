@@ -1,7 +1,7 @@
 /** Plays story.ts against a real process on the event log, through a remote client. `SEEDS=20` plays more, and `SEED=7` one. */
 
 import fs from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { connectRuntime } from 'threadkeeper/client';
 import { moduleUrl } from '../../../runtime/kit/own-files.ts';
@@ -82,14 +82,22 @@ function movesOn(machine: Machine, catchUp: () => Promise<unknown>): Site['moves
     },
     async restore(story) {
       await machine.command('backup', 'nightly');
+      const folder = dirname(file);
       const backedUp = new Map(story.items);
       await story.write();
       await catchUp();
       await machine.restart('SIGTERM', () => {
         fs.rmSync(machine.path('data'), { recursive: true });
         fs.renameSync(machine.path('nightly'), machine.path('data'));
+        fs.renameSync(folder, machine.path('old-tables'));
       });
       story.items = backedUp;
+      // The old tables come back only after new events, so no topic ends before their positions and gives the restore away.
+      await story.write();
+      await machine.restart('SIGTERM', () => {
+        fs.rmSync(folder, { recursive: true });
+        fs.renameSync(machine.path('old-tables'), folder);
+      });
     },
   };
 }
