@@ -26,7 +26,10 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     ],
   },
   { change: 'Its type is `number', types: ['ClientPort.clientPort: a wider output'] },
-  { change: 'That internal member is gone', types: ['ParsedSchema.decodeFormat4: a removed name'] },
+  {
+    change: '`decodeFormat4` of a parsed schema',
+    types: [/^(ParsedSchema\.decodeFormat4|PartitionCursor\.priorities): /, /\.mayHavePriority\(\): /],
+  },
   { change: 'Whatever takes a `Date` also takes', types: [/^(Date|KeyChange\.timers\.at)\.\S+: a removed name$/] },
   { change: 'A plan has the steps `add-table`', types: [/^Plan\.steps\./] },
   { change: 'its two signatures have changed places', types: ['PluginHost.app.set(znode): a wider output'] },
