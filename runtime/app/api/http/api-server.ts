@@ -9,7 +9,7 @@ import type http from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { EvictingBudget } from '../../../../core/kit/evicting-budget.ts';
-import { parseJsonInput } from '../../../../core/kit/json-text.ts';
+import { parseJson, parseJsonInput } from '../../../../core/kit/json-text.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
 import type { UiSettings } from '../../../ensemble/settings.ts';
 import type { AdminRequests } from '../../../kit/admin/admin-requests.ts';
@@ -133,7 +133,9 @@ export class ApiServer {
     const why = apiRefusal({ name, access }, method, { readOnly, hasPassword: isTrusted || password !== null });
     if (why !== null) return refuse(response, { status: 403, text: why });
     const params =
-      method === 'POST' ? await readBody(request, this.#bodies) : parseParams(url.searchParams.get('params') ?? '{}');
+      method === 'POST'
+        ? await readBody(request, this.#bodies)
+        : parseParams(url.searchParams.get('params') ?? '{}', parseJsonInput);
     const isMounted = isTrusted && headers[CALLER_HEADER] === MOUNTED_PAGE;
     const address = isMounted ? 'a user of app.page' : request.socket.remoteAddress;
     const caller = !isTrusted || isMounted ? callerOf(admission.user, address) : undefined;
@@ -227,18 +229,21 @@ async function readBody(
   } finally {
     bodies.release(request);
   }
-  return parseParams(decodeText(Buffer.concat(chunks)) || '{}');
+  return parseParams(decodeText(Buffer.concat(chunks)) || '{}', parseJsonInput);
 }
 
 export function checkBodySize(bytes: number): void {
   if (bytes > BODY_BYTES_MAX) throw new RangeError(`the request has more than ${BODY_BYTES_MAX} bytes`);
 }
 
-/** @throws TypeError if the text is not a JSON object */
-export function parseParams(text: string): Readonly<Record<string, unknown>> {
+/** @param parse  the default suits text that this process has written @throws TypeError if the text is not a JSON object */
+export function parseParams(
+  text: string,
+  parse: (text: string) => unknown = parseJson,
+): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
-    value = parseJsonInput(text);
+    value = parse(text);
   } catch (error) {
     throw new TypeError(`the parameters are not valid JSON: ${messageOf(error)}`);
   }
