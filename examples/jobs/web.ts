@@ -1,7 +1,6 @@
 /** Adds jobs and asks about them. It never runs one, and takes uploads while the worker is down. */
 
 import { randomUUID } from 'node:crypto';
-import type { Server as HttpServer } from 'node:http';
 import { Server } from 'node:net';
 import { serve } from '@hono/node-server';
 import { type Context, Hono } from 'hono';
@@ -53,5 +52,5 @@ const server = serve({ fetch: routes.fetch, hostname: '127.0.0.1', port: Number(
 process.once('SIGTERM', () => {
   // server.close() would also drop a connection whose request has not arrived yet.
   Server.prototype.close.call(server, () => app.stop());
-  setInterval(() => (server as HttpServer).closeIdleConnections(), 1000).unref();
+  setInterval(() => 'closeIdleConnections' in server && server.closeIdleConnections(), 1000).unref();
 });

@@ -1,6 +1,5 @@
 /** Serves the routes. It is a file of its own, because worker threads must not open the port. */
 
-import type { Server as HttpServer } from 'node:http';
 import { Server } from 'node:net';
 import { serve } from '@hono/node-server';
 import { app, routes } from './service.ts';
@@ -13,5 +12,5 @@ const server = serve(
 process.once('SIGTERM', () => {
   // server.close() would also drop a connection whose request has not arrived yet.
   Server.prototype.close.call(server, () => app.stop());
-  setInterval(() => (server as HttpServer).closeIdleConnections(), 1000).unref();
+  setInterval(() => 'closeIdleConnections' in server && server.closeIdleConnections(), 1000).unref();
 });
