@@ -38,7 +38,7 @@ export function activeSpan(): SpanIds | undefined {
   return { traceId, spanId, traceFlags, tracestate: traceState?.serialize() };
 }
 
-/** The active baggage, as the SDK's propagator would send it. Undefined if there is none, or it is not propagated. */
+/** The active baggage, as the SDK's propagator would send it. Undefined without baggage to send. */
 export function activeBaggage(): string | undefined {
   const [context, headers] = [contextManager()?.active(), new Map<string, string>()];
   const setter = { set: (_: unknown, name: string, value: string) => headers.set(name, value) };

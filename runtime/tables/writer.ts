@@ -86,7 +86,7 @@ export class TableWriter {
     });
   }
 
-  /** The number of the last change with `erases` whose bytes may be left, also from an earlier process. 0 if there is none. */
+  /** The number of the last erase that still needs a purge, even from an earlier process. 0 if no purge is due. */
   lastErase(): number {
     return Number(this.#database.prepare('select max(number) number from _erasing').get()?.number ?? 0);
   }

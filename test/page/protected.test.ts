@@ -119,7 +119,7 @@ t('behind a proxy that ends TLS and has a prefix, the page works with its passwo
   }
 });
 
-t("under a host's login, the page works for a user who is logged in, and changes nothing after a logout", async () => {
+t("under a host's login, the page works for a logged-in user, and changes nothing after a logout", async () => {
   const app = defineApp({ config: { ensemble: { inMemory: true }, pipelines }, log() {} });
   const sessions = new Set<string | null>();
   const route = app.page({

@@ -1,8 +1,8 @@
 /**
  * Decides which limits of topics go when the configuration changes. A limit is an option that deletes or drops events.
  *
- * A topic stores its limits, but not who has set them. So we keep a record of those that the configuration has set. One that the
- * configuration no longer has goes, unless the topic has another value by then: a command or a Kafka client has set that.
+ * A topic stores its limits, but not where they came from. So we record the limits that the configuration sets. If the configuration
+ * drops one, we remove it from the topic, unless a command or a Kafka client has changed its value since.
  */
 
 import { deadLetterTopicOf } from '../topics/names.ts';

@@ -130,7 +130,7 @@ function merged(imported: unknown, own: unknown, key: string): unknown {
   return { ...imported, ...Object.fromEntries(overrides) };
 }
 
-/** The last file that sets users says who has access. A setting from an earlier file would let in somebody whom it has not listed. */
+/** The last file that sets users controls access. A setting from an earlier file would admit users that this file does not list. */
 function importedUsers(parts: readonly ConfigPart[]): readonly ConfigProblem[] {
   const files = parts.map(({ path, content }) => ({ path, ensemble: propertiesOf(propertiesOf(content).ensemble) }));
   const owner = files.findLast(({ ensemble }) => USERS.some((name) => ensemble[name] != null));

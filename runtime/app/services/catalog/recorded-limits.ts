@@ -91,7 +91,7 @@ function isSameLimit(actual: unknown, recorded: unknown): boolean {
   return wordsOf(actual) === wordsOf(recorded);
 }
 
-/** Null if there is none yet, or somebody has overwritten it. */
+/** Null if the record is missing or was overwritten. */
 function parseRecord(data: Uint8Array | undefined): readonly TopicLimits[] | null {
   try {
     const { topics } = parseJsonZnode(LIMITS_PATH, data ?? new Uint8Array());
