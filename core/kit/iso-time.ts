@@ -18,8 +18,10 @@ export function isoTime(timeMs: number): string {
   return last.text;
 }
 
-const USUAL_LENGTH = '2024-05-01T10:00:00.000Z'.length;
-const [DASH, COLON, DOT, UPPER_T, UPPER_Z] = [0x2d, 0x3a, 0x2e, 0x54, 0x5a];
+/** A zero stands for any digit. */
+const USUAL_FORM = Uint8Array.from('0000-00-00T00:00:00.000Z', (char) => char.charCodeAt(0));
+const USUAL_LENGTH = USUAL_FORM.length;
+const DATE_LENGTH = '0000-00-00'.length;
 const spelled = new Uint8Array(USUAL_LENGTH);
 let lastDay = { date: -1, startMs: Number.NaN };
 /** Events that were published together have the same time. */
@@ -46,51 +48,27 @@ function parseUnusual(text: string): number {
 
 /** Reads a time from bytes. NaN unless they have the form of `isoTime`, and `Date.parse` accepts them. */
 export function usualTimeMsAt(bytes: Uint8Array, from: number, to: number): number {
-  if (to - from !== USUAL_LENGTH || !hasUsualSeparators(bytes, from)) return Number.NaN;
-  const century = twoDigitsAt(bytes, from);
-  const year = twoDigitsAt(bytes, from + 2);
-  const month = twoDigitsAt(bytes, from + 5);
-  const day = twoDigitsAt(bytes, from + 8);
-  const ofDayMs = ofDayMsAt(bytes, from + 11);
-  if ((century | year | month | day | ofDayMs) < 0) return Number.NaN;
-  const date = ((century * 100 + year) * 100 + month) * 100 + day;
+  if (to - from !== USUAL_LENGTH) return Number.NaN;
+  // Their digits as numbers, such as 20240501 and 100000000.
+  let date = 0;
+  let clock = 0;
+  for (let at = 0; at < USUAL_LENGTH; at += 1) {
+    const expected = USUAL_FORM[at] as number;
+    const digit = (bytes[from + at] as number) - expected;
+    if (expected !== ZERO) {
+      if (digit !== 0) return Number.NaN;
+    } else if (!(digit >= 0 && digit <= 9)) return Number.NaN;
+    else if (at < DATE_LENGTH) date = date * 10 + digit;
+    else clock = clock * 10 + digit;
+  }
+  const hours = Math.trunc(clock / 10_000_000);
+  const minutes = Math.trunc(clock / 100_000) % 100;
+  const ofMinuteMs = clock % 100_000;
+  if (hours > 23 || minutes > 59 || ofMinuteMs >= 60_000) return Number.NaN;
+  const ofDayMs = (hours * 60 + minutes) * 60_000 + ofMinuteMs;
   if (date !== lastDay.date)
     lastDay = { date, startMs: Date.parse(String.fromCharCode(...bytes.subarray(from, to))) - ofDayMs };
   return lastDay.startMs + ofDayMs;
-}
-
-function hasUsualSeparators(bytes: Uint8Array, at: number): boolean {
-  return (
-    bytes[at + 4] === DASH &&
-    bytes[at + 7] === DASH &&
-    bytes[at + 10] === UPPER_T &&
-    bytes[at + 13] === COLON &&
-    bytes[at + 16] === COLON &&
-    bytes[at + 19] === DOT &&
-    bytes[at + 23] === UPPER_Z
-  );
-}
-
-/** Reads `10:00:00.000`. -1 unless a clock can show it. */
-function ofDayMsAt(bytes: Uint8Array, at: number): number {
-  const hours = twoDigitsAt(bytes, at);
-  const minutes = twoDigitsAt(bytes, at + 3);
-  const seconds = twoDigitsAt(bytes, at + 6);
-  const hundredths = twoDigitsAt(bytes, at + 9);
-  const ms = digitAt(bytes, at + 11);
-  if ((hours | minutes | seconds | hundredths | ms) < 0 || hours > 23 || minutes > 59 || seconds > 59) return -1;
-  return ((hours * 60 + minutes) * 60 + seconds) * 1000 + hundredths * 10 + ms;
-}
-
-/** Negative unless both are digits. */
-function twoDigitsAt(bytes: Uint8Array, at: number): number {
-  return digitAt(bytes, at) * 10 + digitAt(bytes, at + 1);
-}
-
-/** Any other byte gives a number so far below zero that no other digit makes up for it. */
-function digitAt(bytes: Uint8Array, at: number): number {
-  const digit = (bytes[at] as number) - ZERO;
-  return digit >= 0 && digit <= 9 ? digit : -100;
 }
 
 /** The times of a stream differ, but most share their second with the one before. */

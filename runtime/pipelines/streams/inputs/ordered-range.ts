@@ -7,13 +7,15 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { EventRange, OpenedEvent, type RangePlace } from '../../../../core/events/records/event-range.ts';
 import { eventIn } from '../../../../core/events/records/event-reader.ts';
 import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
+import { RangeCursor, type StoredPlace } from '../../../../core/events/records/range-cursor.ts';
 import { type BatchBody, recordAt } from '../../../../core/events/records/record-view.ts';
 import { RANGE_BYTES_MAX } from '../../../../core/events/records/stored-range.ts';
 import { UnreadRecord } from '../../../../core/events/records/unread-record.ts';
 import type { MergedEvent } from '../feeders/merge-run.ts';
 
 /** A stored batch of an input. */
-interface InputBatch extends Pick<UnreadRecord, 'body' | 'place'> {
+interface InputBatch extends StoredPlace {
+  readonly body: BatchBody;
   readonly topicId: string;
   /** Where the steps get its events. */
   readonly ordered: RangePlace;
@@ -50,7 +52,7 @@ function rangeOf(events: readonly MergedEvent[], from: number, number: number, p
     if (!(stored instanceof UnreadRecord)) break;
     let batch = known.get(stored.body);
     if (batch === undefined) {
-      batch = { body: stored.body, place: stored.place, topicId, ordered: { topic, ...place } };
+      batch = { body: stored.body, topic, partition: stored.place.partition, topicId, ordered: { topic, ...place } };
       known.set(stored.body, batch);
     }
     batches.push(batch);
@@ -76,11 +78,11 @@ class OrderedRange extends EventRange {
   }
 
   open(): readonly Delivery[] {
-    return this.#batches.map(({ body, place, topicId, ordered }, at) => {
-      const record = recordAt(body, this.#begins[at] as number);
-      const origin = { topicId, partition: place.partition, offset: record.offset };
-      return new OpenedEvent(ordered, this.offset + at, eventIn(record, place, RANGE_KEYS), record, origin);
-    });
+    return this.#batches.map((batch, at) => deliveryAt(batch, this.#begins[at] as number, this.offset + at));
+  }
+
+  cursor(): RangeCursor {
+    return new OrderedCursor(this.offset, this.#batches, this.#begins);
   }
 
   slice(from: number, to: number): EventRange {
@@ -90,4 +92,37 @@ class OrderedRange extends EventRange {
   toSettle(): readonly Delivery[] {
     return [this];
   }
+}
+
+class OrderedCursor extends RangeCursor {
+  readonly #first: number;
+  readonly #batches: readonly InputBatch[];
+  readonly #begins: readonly number[];
+  #at = -1;
+
+  constructor(first: number, batches: readonly InputBatch[], begins: readonly number[]) {
+    super();
+    this.#first = first;
+    this.#batches = batches;
+    this.#begins = begins;
+  }
+
+  next(): boolean {
+    const batch = this.#batches[this.#at + 1];
+    if (batch === undefined) return false;
+    this.#at += 1;
+    this.moveTo(recordAt(batch.body, this.#begins[this.#at] as number), batch);
+    return true;
+  }
+
+  delivery(): Delivery {
+    const at = this.#at;
+    return deliveryAt(this.#batches[at] as InputBatch, this.#begins[at] as number, this.#first + at);
+  }
+}
+
+function deliveryAt(batch: InputBatch, begin: number, number: number): Delivery {
+  const record = recordAt(batch.body, begin);
+  const origin = { topicId: batch.topicId, partition: batch.partition, offset: record.offset };
+  return new OpenedEvent(batch.ordered, number, eventIn(record, batch, RANGE_KEYS), record, origin);
 }

@@ -84,7 +84,19 @@ function eventWithoutPattern(record: RecordView): CloudEvent {
 
 t('a record that differs little from those before it reads as it does alone', () => {
   const texts = ['', 'a', 'k'.repeat(13), 'k'.repeat(70), 'é', ...TIMES];
-  const values = ['{"a":1}', '{"a": 1}', '{"a":12345678901234567890}', '{"é":1}', '{', '[]', '"a"', ''];
+  const values = [
+    '{"a":1}',
+    '{"a": 1}',
+    '{"a":12345678901234567890}',
+    '{"é":1}',
+    '{',
+    '[]',
+    '"a"',
+    '',
+    'null',
+    '5',
+    'a',
+  ];
   const { specversion, id, source, type, data } = EVENT;
   const usual = { specversion, id, source, time: timeOf(0), type, data, partitionkey: 'a', ext: 'x' };
   let timed = 0;

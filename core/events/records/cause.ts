@@ -1,0 +1,26 @@
+/**
+ * The event that has caused a value, as a stream's steps see it. Most steps need only its marks. So the cause of a stored record builds
+ * its id, its time and its event only when a step asks for them (range-cursor.ts).
+ *
+ * A record's cause keeps its whole fetch in memory. A step that holds a value beyond its batch keeps `causeOf(cause.event)` instead.
+ */
+
+import { type CloudEvent, hasFilledTime } from '../envelope/envelope.ts';
+
+export interface Cause {
+  readonly id: string;
+  /** As the event spells it. */
+  readonly time: string | undefined;
+  /** Whether its sender gave it no time (E598). */
+  readonly isTimeFilled: boolean;
+  /** Whether it may lack events (E37). */
+  readonly isPartial: boolean;
+  /** Always the same object. Never change it. */
+  readonly event: CloudEvent;
+}
+
+/** For an event that is decoded already. */
+export function causeOf(event: CloudEvent): Cause {
+  const { id, time, partial } = event;
+  return { id, time, isTimeFilled: hasFilledTime(event), isPartial: partial === true, event };
+}
