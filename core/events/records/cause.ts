@@ -1,6 +1,6 @@
 /**
  * The event that has caused a value, as a stream's steps see it. Most steps need only its marks. So the cause of a stored record builds
- * its id, its time and its event only when a step asks for them (range-cursor.ts).
+ * its id, its time and its event only when a step asks for them (record-cursor.ts).
  *
  * A record's cause keeps its whole fetch in memory. A step that holds a value beyond its batch keeps `causeOf(cause.event)` instead.
  */

@@ -6,90 +6,29 @@
  */
 
 import type { Delivery } from '../contracts.ts';
-import type { CloudEvent } from '../envelope/envelope.ts';
 import type { Cause } from './cause.ts';
-import { eventIn, jsonValueIn, patternOf, type RecordOrigin } from './event-reader.ts';
-import type { HeaderPattern } from './header-pattern.ts';
-import { RANGE_KEYS } from './known-keys.ts';
-import type { RecordView } from './record-view.ts';
-
-/** Where a record is stored. */
-export interface StoredPlace extends RecordOrigin {
-  readonly topicId: string | undefined;
-}
-
-const NO_CAUSE = null as unknown as Cause;
 
 /** Its members describe the record that `next` has moved to. `key`, `timeMs`, `value` and `cause` hold only if that is plain. */
-export abstract class RangeCursor implements StoredPlace {
-  isPlain = false;
+export interface RangeCursor {
+  readonly isPlain: boolean;
   /** Empty if it has none. */
-  key = '';
+  readonly key: string;
   /** The `time` of its event. */
-  timeMs = Number.NaN;
+  readonly timeMs: number;
   /** It is parsed for this move, and belongs to the caller. */
-  value: unknown = null;
-  cause = NO_CAUSE;
+  readonly value: unknown;
+  readonly cause: Cause;
   /** The timestamp of its record. */
-  writtenMs = Number.NaN;
+  readonly writtenMs: number;
   /** Where it is stored. For the inputs of a merge, that is its delivery's `origin`. */
-  topic = '';
-  topicId: string | undefined = undefined;
-  partition = 0;
-  offset = -1;
+  readonly topic: string;
+  readonly topicId: string | undefined;
+  readonly partition: number;
+  readonly offset: number;
 
   /** Moves to the next record, or at first to the first. @returns false at the end of the range */
-  abstract next(): boolean;
+  next(): boolean;
 
   /** The record as `open` of its range gives it. It is decoded again with each call. */
-  abstract delivery(): Delivery;
-
-  protected moveTo(record: RecordView, place: StoredPlace): void {
-    this.writtenMs = record.timeMs;
-    this.topic = place.topic;
-    this.topicId = place.topicId;
-    this.partition = place.partition;
-    this.offset = record.offset;
-    this.isPlain = false;
-    const pattern = patternOf(record);
-    if (pattern === null || !pattern.isPlain) return;
-    const { body, keyEnd, keySize } = record;
-    this.timeMs = pattern.matchedTimeMs(body.bytes);
-    this.value = jsonValueIn(record);
-    if (this.value === undefined || Number.isNaN(this.timeMs)) return;
-    this.key = keySize < 0 ? '' : RANGE_KEYS.at(body.bytes, keyEnd - keySize, keyEnd);
-    this.cause = new RecordCause(record, place, pattern, pattern.hasMatchedFilledTime(body.known.words));
-    this.isPlain = true;
-  }
-}
-
-class RecordCause implements Cause {
-  readonly isTimeFilled: boolean;
-  readonly isPartial = false;
-  readonly #record: RecordView;
-  readonly #place: RecordOrigin;
-  readonly #pattern: HeaderPattern;
-  #id: string | undefined;
-  #event: CloudEvent | undefined;
-
-  constructor(record: RecordView, place: RecordOrigin, pattern: HeaderPattern, isTimeFilled: boolean) {
-    this.isTimeFilled = isTimeFilled;
-    this.#record = record;
-    this.#place = place;
-    this.#pattern = pattern;
-  }
-
-  get id(): string {
-    this.#id ??= this.#pattern.textOf('id', this.#record);
-    return this.#id;
-  }
-
-  get time(): string {
-    return this.#pattern.textOf('time', this.#record);
-  }
-
-  get event(): CloudEvent {
-    this.#event ??= eventIn(this.#record, this.#place, RANGE_KEYS);
-    return this.#event;
-  }
+  delivery(): Delivery;
 }

@@ -7,7 +7,8 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { EventRange, OpenedEvent, type RangePlace } from '../../../../core/events/records/event-range.ts';
 import { eventIn } from '../../../../core/events/records/event-reader.ts';
 import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
-import { RangeCursor, type StoredPlace } from '../../../../core/events/records/range-cursor.ts';
+import type { RangeCursor } from '../../../../core/events/records/range-cursor.ts';
+import { RecordCursor, type StoredPlace } from '../../../../core/events/records/record-cursor.ts';
 import { type BatchBody, recordAt } from '../../../../core/events/records/record-view.ts';
 import { RANGE_BYTES_MAX } from '../../../../core/events/records/stored-range.ts';
 import { UnreadRecord } from '../../../../core/events/records/unread-record.ts';
@@ -94,7 +95,7 @@ class OrderedRange extends EventRange {
   }
 }
 
-class OrderedCursor extends RangeCursor {
+class OrderedCursor extends RecordCursor {
   readonly #first: number;
   readonly #batches: readonly InputBatch[];
   readonly #begins: readonly number[];
