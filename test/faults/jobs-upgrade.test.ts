@@ -7,6 +7,7 @@
 
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { DATA_FORMAT } from '../../core/events/topics/data-format.ts';
 import { PRODUCER_IDS_PATH } from '../../core/events/topics/names.ts';
 import { defineTopic } from '../../core/hooks/index.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
@@ -152,7 +153,7 @@ for (const format of FORMATS)
     );
   });
 
-t('a worker marks the data as format 19, and a web process alone leaves the format as it is', async () => {
+t('a worker marks the data with the current format, and a web process alone leaves the format as it is', async () => {
   unpack(11);
   const { job, parent } = handlersOf(workflow, defineTopic, { isUpgraded: true, calls: [] });
   const config = { ensemble: { dataDir: join(directory.path, 'data') } };
@@ -172,7 +173,7 @@ t('a worker marks the data as format 19, and a web process alone leaves the form
     formats.push(JSON.parse(Buffer.from(data ?? []).toString()).format);
     await app.close();
   }
-  assert.equal(formats, [11, 19, 19]);
+  assert.equal(formats, [11, DATA_FORMAT, DATA_FORMAT]);
 });
 
 t.run();

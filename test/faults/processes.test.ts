@@ -5,6 +5,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ELECTIONS_PATH } from '../../runtime/app/services/processes/generator-elections.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
@@ -70,8 +71,8 @@ async function untilFired(path: string): Promise<string> {
     const { lastMs } = await json(checkpoint);
     const time = new Date(Number(lastMs)).toISOString();
     if (lastMs === last.lastMs || (await client.exists(`/${path}/fired/by-time/${time}`)) === null) return '';
-    const [contender = ''] = (await client.getChildren(`/${path}/threadkeeper/elections/clock`)).children;
-    return String((await client.getData(`/${path}/threadkeeper/elections/clock/${contender}`)).data);
+    const [contender = ''] = (await client.getChildren(`/${path}${ELECTIONS_PATH}/clock`)).children;
+    return String((await client.getData(`/${path}${ELECTIONS_PATH}/clock/${contender}`)).data);
   });
 }
 

@@ -127,7 +127,7 @@ t('an upgrade from release 0.1.1 is exact, and so is the split after it. That re
   await sendMore();
   assert.match(await split(), /tumbling.state is split.*hopping.state is split/s);
   assert.is(site.bytesOf('tumbling.state').length, PARTITIONS + 1);
-  await assert.rejects(site.startWorker('c', old), /format 19, which needs a newer/);
+  await assert.rejects(site.startWorker('c', old), /format \d+, which needs a newer/);
   await workers.pop()?.kill();
   await handleMore();
   await expectWindows(results, kinds, keys, minutes);

@@ -2,15 +2,16 @@
 
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { ELECTIONS_PATH } from '../../runtime/app/services/processes/generator-elections.ts';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const TAIL_LINES = 40;
 /** Members, elections, checkpoints and offsets. */
-const FOLDERS = ['processes', 'elections', 'pipelines', 'brokers'];
+const FOLDERS = ['processes', basename(ELECTIONS_PATH), 'pipelines', 'brokers'];
 
 export interface StalledProcess {
   readonly name: string;

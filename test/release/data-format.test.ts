@@ -1,10 +1,11 @@
 // timeout: 900s
-/** An upgrade from release 0.1.4: it never runs beside this build, and refuses the data afterwards (E122). */
+/** An upgrade from 0.1.4 and from the last release: neither runs beside this build, and both refuse the data afterwards (E122). */
 
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from 'threadkeeper/client';
 import { startTestEnsemble } from 'threadkeeper/testing';
+import { DATA_FORMAT } from '../../core/events/topics/data-format.ts';
 import { upgradeData } from '../../runtime/app/services/upgrade/upgrade.ts';
 import { clientZnodes } from '../../runtime/events/shared/client-znodes.ts';
 import { EventZnodes } from '../../runtime/events/shared/event-znodes.ts';
@@ -20,10 +21,15 @@ import { unchecked } from '../support/unchecked.ts';
 import { Sales, type ShopOptions, ShopProcess } from './definitions/shop-process.ts';
 
 const t = suite('release/data-format', { timeoutMs: 400_000 });
-const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.4']) };
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.4']), last: await builtRelease() };
+/** With the place of their elections. */
+const EARLIER = [
+  { age: 'old', release: '0.1.4', electionsPath: 'generators' },
+  { age: 'last', release: 'the last release', electionsPath: 'elections' },
+] as const;
 const PATIENCE = { withinMs: 120_000, everyMs: 200 };
-const RAISED = 'the data has format 19 now';
-const REFUSAL = /format 19, which needs a newer Threadkeeper/;
+const RAISED = `the data has format ${DATA_FORMAT} now`;
+const REFUSAL = new RegExp(`format ${DATA_FORMAT}, which needs a newer Threadkeeper`);
 const cleanUps: (() => unknown)[] = [];
 
 t.after.each(async () => {
@@ -82,38 +88,42 @@ async function treeOf(client: Client, path: string, below = ''): Promise<Record<
 
 const PLACES = { log: onDirectory, Kafka: onKafka };
 
-for (const [name, open] of Object.entries(PLACES))
-  t(`on ${name}, a start names the live old process. Then it upgrades, and that release refuses`, async () => {
-    const [{ optionsOf, append }, sales] = [await open(), new Sales()];
-    const old = await started('old', optionsOf('old'));
-    append();
-    await Promise.all([sales.check(old), untilGenerated(old, 1)]);
-    const naming = new RegExp(`(process|pid) ${old.pid}\\b.*Stop (all|the old) processes`);
-    for (const pipelines of [true, false])
-      await assert.rejects(started('new', { ...optionsOf('new'), pipelines }), naming);
-    await sales.send(old);
-    await old.stop();
+for (const { age, release } of EARLIER)
+  for (const [name, open] of Object.entries(PLACES))
+    t(
+      `on ${name}, a start names the live process of ${release}. Then it upgrades, and that release refuses`,
+      async () => {
+        const [{ optionsOf, append }, sales] = [await open(), new Sales()];
+        const old = await started(age, optionsOf('old'));
+        append();
+        await Promise.all([sales.check(old), untilGenerated(old, 1)]);
+        const naming = new RegExp(`(process|pid) ${old.pid}\\b.*Stop (all|the old) processes`);
+        for (const pipelines of [true, false])
+          await assert.rejects(started('new', { ...optionsOf('new'), pipelines }), naming);
+        await sales.send(old);
+        await old.stop();
 
-    // Neither the refusals nor a web process have locked it out.
-    const web = await started('new', { ...optionsOf('web'), pipelines: false });
-    await sales.send(web);
-    await web.stop();
-    const again = await started('old', optionsOf('old'));
-    await sales.check(again);
-    await sales.send(again);
-    await again.kill();
+        // Neither the refusals nor a web process have locked it out.
+        const web = await started('new', { ...optionsOf('web'), pipelines: false });
+        await sales.send(web);
+        await web.stop();
+        const again = await started(age, optionsOf('old'));
+        await sales.check(again);
+        await sales.send(again);
+        await again.kill();
 
-    const killed = new ShopProcess(ROOTS.new, { ...optionsOf('new'), killedAt: RAISED });
-    cleanUps.push(() => killed.kill());
-    await assert.rejects(killed.call('start'), /killed at/);
-    await assert.rejects(started('old', optionsOf('back')), REFUSAL);
+        const killed = new ShopProcess(ROOTS.new, { ...optionsOf('new'), killedAt: RAISED });
+        cleanUps.push(() => killed.kill());
+        await assert.rejects(killed.call('start'), /killed at/);
+        await assert.rejects(started(age, optionsOf('back')), REFUSAL);
 
-    append();
-    const upgraded = await started('new', optionsOf('new'));
-    await Promise.all([sales.check(upgraded), untilGenerated(upgraded, 1)]);
-    await assert.rejects(started('old', optionsOf('back')), /needs a newer Threadkeeper|incompatible versions/);
-    assert.equal((await upgraded.status()).findings, []);
-  });
+        append();
+        const upgraded = await started('new', optionsOf('new'));
+        await Promise.all([sales.check(upgraded), untilGenerated(upgraded, 1)]);
+        await assert.rejects(started(age, optionsOf('back')), /needs a newer Threadkeeper|incompatible versions/);
+        assert.equal((await upgraded.status()).findings, []);
+      },
+    );
 
 t('an old web process keeps each way to start from its data directory, also while it is a frozen guest', async () => {
   const options = onDirectory().optionsOf('');
@@ -148,52 +158,58 @@ t('on Kafka, a refused start changes no znode', async () => {
   assert.equal(await paths(), before);
 });
 
-t('a frozen worker that wakes up gets its partitions and elections back, and commits nothing', async () => {
-  const ticks = { name: 'ticks', topic: 'ticks', generator: { use: 'interval', options: { everyMs: 200 } } };
-  const [{ optionsOf, append, client }, sales] = [await onKafka([ticks]), new Sales()];
-  const childrenOf = async (path: string) => (await client.getChildren(`/app/threadkeeper/${path}`)).children;
-  const old = await started('old', optionsOf('old'));
-  append();
-  await sales.check(old);
-  await eventually(async () => (await childrenOf('pipelines/lines')).some((child) => child.startsWith('checkpoint')));
-  await sales.send(old);
-  old.signal('SIGSTOP');
-  await eventually(async () => (await childrenOf('processes')).length === 0, PATIENCE);
-  const upgraded = await started('new', optionsOf('new'));
-  await sales.check(upgraded);
-  // It writes the znode that has the fences.
-  await upgraded.call('reprocess', 'last');
+for (const { age, release, electionsPath } of EARLIER)
+  t(
+    `a frozen worker of ${release} that wakes up gets its partitions and elections back, and commits nothing`,
+    async () => {
+      const ticks = { name: 'ticks', topic: 'ticks', generator: { use: 'interval', options: { everyMs: 200 } } };
+      const [{ optionsOf, append, client }, sales] = [await onKafka([ticks]), new Sales()];
+      const childrenOf = async (path: string) => (await client.getChildren(`/app/threadkeeper/${path}`)).children;
+      const old = await started(age, optionsOf('old'));
+      append();
+      await sales.check(old);
+      await eventually(async () =>
+        (await childrenOf('pipelines/lines')).some((child) => child.startsWith('checkpoint')),
+      );
+      await sales.send(old);
+      old.signal('SIGSTOP');
+      await eventually(async () => (await childrenOf('processes')).length === 0, PATIENCE);
+      const upgraded = await started('new', optionsOf('new'));
+      await sales.check(upgraded);
+      // It writes the znode that has the fences.
+      await upgraded.call('reprocess', 'last');
 
-  old.signal('SIGCONT');
-  const isBack = async () => (await upgraded.status()).findings?.some(({ code }) => code === 'old-release');
-  await eventually(isBack, PATIENCE);
-  // The generators stay here.
-  const generated = await countGenerated(upgraded);
-  await eventually(async () => (await countGenerated(upgraded)) > generated + 2, PATIENCE);
-  await upgraded.stop();
+      old.signal('SIGCONT');
+      const isBack = async () => (await upgraded.status()).findings?.some(({ code }) => code === 'old-release');
+      await eventually(isBack, PATIENCE);
+      // The generators stay here.
+      const generated = await countGenerated(upgraded);
+      await eventually(async () => (await countGenerated(upgraded)) > generated + 2, PATIENCE);
+      await upgraded.stop();
 
-  const offsets = async () => {
-    const znodes = Object.entries(await treeOf(client, '/app/threadkeeper/brokers'));
-    return znodes.filter(([path]) => /\/sales\/\d$/.test(path)).map(([, data]) => JSON.parse(data));
-  };
-  const progress = async () => ({
-    offsets: (await offsets()).map(({ offset }) => offset),
-    pipelines: await treeOf(client, '/app/threadkeeper/pipelines'),
-  });
-  const [before, generatedBefore] = [await progress(), await countGenerated(old)];
-  append();
-  await sales.send(old);
-  await eventually(async () => (await offsets()).every(({ member }) => member.includes(`-${old.pid}-`)), PATIENCE);
-  const elections = (await childrenOf('generators')).filter((name) => /^(ticks|lines@)/.test(name));
-  assert.is(elections.length, 2);
-  for (const name of elections)
-    await eventually(async () => (await childrenOf(`generators/${name}`)).length === 2, PATIENCE);
-  await assert.rejects(started('new', optionsOf('next')), /still runs: process old /);
-  assert.is(await countGenerated(old), generatedBefore);
-  await old.stop();
-  assert.equal(await progress(), before);
-  await sales.check(await started('new', optionsOf('next')));
-});
+      const offsets = async () => {
+        const znodes = Object.entries(await treeOf(client, '/app/threadkeeper/brokers'));
+        return znodes.filter(([path]) => /\/sales\/\d$/.test(path)).map(([, data]) => JSON.parse(data));
+      };
+      const progress = async () => ({
+        offsets: (await offsets()).map(({ offset }) => offset),
+        pipelines: await treeOf(client, '/app/threadkeeper/pipelines'),
+      });
+      const [before, generatedBefore] = [await progress(), await countGenerated(old)];
+      append();
+      await sales.send(old);
+      await eventually(async () => (await offsets()).every(({ member }) => member.includes(`-${old.pid}-`)), PATIENCE);
+      const elections = (await childrenOf(electionsPath)).filter((name) => /^(ticks|lines@)/.test(name));
+      assert.is(elections.length, 2);
+      for (const name of elections)
+        await eventually(async () => (await childrenOf(`${electionsPath}/${name}`)).length === 2, PATIENCE);
+      await assert.rejects(started('new', optionsOf('next')), /still runs: process old /);
+      assert.is(await countGenerated(old), generatedBefore);
+      await old.stop();
+      assert.equal(await progress(), before);
+      await sales.check(await started('new', optionsOf('next')));
+    },
+  );
 
 t('on Kafka, a crash after any write of the upgrade leads to the same znodes', async () => {
   const { optionsOf, append, client: ofSite } = await onKafka();

@@ -89,7 +89,7 @@ t(
     assert.match(lines.join('\n'), 'the pause of last.handler no longer stops its values');
     await runtime.stop();
     await assertContinues(dataDir);
-    await assert.rejects(openShop(OLD, dataDir), /format.19.*needs.a.newer/);
+    await assert.rejects(openShop(OLD, dataDir), /format.\d+.*needs.a.newer/);
   },
 );
 

@@ -11,7 +11,7 @@ import { Sales, type ShopOptions, ShopProcess } from './definitions/shop-process
 const t = suite('release/definitions', { timeoutMs: 400_000 });
 const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.2']) };
 const PATIENCE = { withinMs: 90_000, everyMs: 200 };
-const REFUSAL = /format.19.*needs.a.newer/;
+const REFUSAL = /format.\d+.*needs.a.newer/;
 const cleanUps: (() => unknown)[] = [];
 
 t.after.each(async () => {

@@ -40,7 +40,7 @@ t('its data opens whole after a kill, and that build refuses it afterwards', asy
   await sales.check(upgraded);
   assert.equal((await upgraded.status()).findings, []);
   await upgraded.stop();
-  await assert.rejects(started(OLD), /format.19.*needs.a.newer/);
+  await assert.rejects(started(OLD), /format.\d+.*needs.a.newer/);
 });
 
 t.run();

@@ -48,7 +48,7 @@ async function main(root: string, options: AppOptions, mode: KillPoint | 'write'
     appendFileSync('effects', `${line}\n`);
   };
   const log = (_: string, line: string): void => {
-    if (/format 19/.test(line)) reach('after the upgrade');
+    if (/has format \d+ now/.test(line)) reach('after the upgrade');
     if (/is held until/.test(line)) reach('in the turn that holds');
     console.error(line);
   };

@@ -3,6 +3,7 @@
 
 import { cpSync, lstatSync } from 'node:fs';
 import { join } from 'node:path';
+import { DATA_FORMAT } from '../../core/events/topics/data-format.ts';
 import { eventually } from '../support/eventually.ts';
 import { openKafkaSite } from '../support/kafka-site.ts';
 import { builtRelease, commandFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
@@ -20,8 +21,8 @@ const ROOTS = {
   older: await builtRelease(RELEASES['0.1.2']),
 };
 const PATIENCE = { withinMs: 90_000, everyMs: 200 };
-const REFUSAL = /format.19.*needs.a.newer/;
-const RAISED = 'has format 19 now';
+const REFUSAL = /format.\d+.*needs.a.newer/;
+const RAISED = `has format ${DATA_FORMAT} now`;
 const cleanUps: (() => unknown)[] = [];
 
 t.after.each(async () => {

@@ -1,10 +1,11 @@
 /** Only the runtime and the super user can use `/threadkeeper`. With authentication, nobody else's configuration is loaded. */
 
 import { existsSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { OPEN_ACL, Permission } from '../../core/ensemble/jute/acl.ts';
 import { isOutcome } from '../../core/kit/errors.ts';
 import type { Configuration, Runtime } from '../../runtime/app/index.ts';
+import { ELECTIONS_PATH } from '../../runtime/app/services/processes/generator-elections.ts';
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { type Client, type ClientOptions, connect } from '../../runtime/client/index.ts';
 import { listPaths, readSubtree } from '../../runtime/client/requests/subtree.ts';
@@ -187,7 +188,7 @@ t('processes with one login follow each other, and all that they write is closed
   for (const inbox of await namesIn(`${ROOT}/calls`))
     await eventually(async () => (await namesIn(`${ROOT}/calls/${inbox}`)).every((name) => !name.startsWith('@')));
   const paths = await assertClosed(servers, clientOf(servers));
-  for (const part of ['calls', 'elections', 'processes']) {
+  for (const part of ['calls', basename(ELECTIONS_PATH), 'processes']) {
     assert.ok(
       paths.some((path) => path.startsWith(`${ROOT}/${part}/`)),
       part,

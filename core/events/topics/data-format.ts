@@ -11,7 +11,7 @@ import { PRODUCER_IDS_PATH } from './names.ts';
 type Fields = Readonly<Record<string, unknown>>;
 
 /** What this release writes. It opens all earlier formats. */
-export const DATA_FORMAT = 19;
+export const DATA_FORMAT = 20;
 
 /** The catalog's child. A release that cannot read it shows its name in the error, so the name says what to do. */
 export function formatChildOf(format: number): string {

@@ -12,7 +12,7 @@ const { defineApp } = await importEntry<typeof import('threadkeeper')>(root, '.'
 
 function log(level: string, text: string): void {
   console.log(`${level} ${text}`);
-  const step = /(?<=is being converted: ).*|has format 19 now|topic \S+\.merged is deleted/.exec(text)?.[0];
+  const step = /(?<=is being converted: ).*|has format \d+ now|topic \S+\.merged is deleted/.exec(text)?.[0];
   if (step !== undefined && survives !== undefined && !survives.includes(step)) killAt(step);
   if (killedAt !== undefined && text.includes(killedAt)) killAt(killedAt);
 }

@@ -9,13 +9,15 @@
  */
 
 import { type GeneratorHost, placeGenerators } from '../../../../core/events/groups/generator-places.ts';
+import { DATA_FORMAT } from '../../../../core/events/topics/data-format.ts';
 import type { Client } from '../../../client/client.ts';
 import type { Hold } from '../../../client/recipes/hold.ts';
 import { LeaderLatch } from '../../../client/recipes/leader-latch.ts';
 import type { GeneratorLease } from '../../../pipelines/base/config/sharing.ts';
 import type { Lifecycle } from '../../../pipelines/lifecycle/lifecycle.ts';
 
-export const ELECTIONS_PATH = '/threadkeeper/elections';
+/** Each data format has its own, because an upgrade blocks the earlier ones for good (upgrade/fence.ts). */
+export const ELECTIONS_PATH = `/threadkeeper/elections-${DATA_FORMAT}`;
 
 interface ElectionsOptions {
   readonly client: Client;

@@ -3,7 +3,7 @@
  * and configuration changes through znodes:
  *
  *     /threadkeeper/processes/<name>    each process: see `ProcessFacts`
- *     /threadkeeper/elections/<name>    the election for each generator (generator-elections.ts)
+ *     /threadkeeper/elections-<format>  the election for each generator (generator-elections.ts)
  *     /threadkeeper/paused              paused pipelines (lifecycle/pauses.ts)
  *     /threadkeeper/reprocessed         the rounds of reprocessed pipelines (lifecycle/rounds.ts)
  *     /threadkeeper/calls               calls from one to another (process-calls.ts)

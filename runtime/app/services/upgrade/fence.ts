@@ -18,7 +18,8 @@ import { fenced } from '../../../pipelines/lifecycle/fenced-rounds.ts';
 import { ROUNDS_PATH } from '../../../pipelines/lifecycle/rounds.ts';
 import { readLiveProcesses } from '../health/process-facts.ts';
 
-const OLD_ELECTIONS_PATH = '/threadkeeper/generators';
+/** Where 0.1.x and 0.2.0 elect their generators. */
+const OLD_ELECTIONS_PATHS = ['/threadkeeper/generators', '/threadkeeper/elections'];
 const FIRST_CONTENDER = '_c_00000000-0000-0000-0000-000000000000-latch-0000000000';
 
 /** Idempotent. @param pipelines  the stored names of all that earlier releases have run */
@@ -44,8 +45,8 @@ async function fenceRounds(znodes: EventZnodes, pipelines: readonly string[]): P
 async function fenceElections(znodes: EventZnodes, pipeline: string): Promise<void> {
   const children = await znodes.children(`/threadkeeper/pipelines/${pipeline}`);
   const machines = children.flatMap((child) => /^checkpoint(@.+)$/.exec(child)?.[1] ?? []);
-  for (const suffix of ['', ...machines])
-    await znodes.ensure(`${OLD_ELECTIONS_PATH}/${pipeline}${suffix}/${FIRST_CONTENDER}`);
+  for (const path of OLD_ELECTIONS_PATHS)
+    for (const suffix of ['', ...machines]) await znodes.ensure(`${path}/${pipeline}${suffix}/${FIRST_CONTENDER}`);
 }
 
 /** A member commits only while the offset's znode names it. */

@@ -13,7 +13,7 @@ export interface Upgrade {
   readonly config: Config;
   readonly checked: CheckedConfig;
   readonly hooks: HookTable;
-  /** Those of `checked` that an earlier release has run last. Another pool's pipelines follow when that pool starts. */
+  /** Those of `checked` whose data is older than the step's format. Another pool's pipelines follow when that pool starts. */
   readonly pipelines: readonly CheckedPipeline[];
   /** The catalog, before this configuration is in it. */
   readonly entries: readonly CatalogEntry[];

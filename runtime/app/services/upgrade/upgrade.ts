@@ -8,7 +8,12 @@
  */
 
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import { DATA_FORMAT, formatChildOf, withCurrentFormat } from '../../../../core/events/topics/data-format.ts';
+import {
+  DATA_FORMAT,
+  formatAmong,
+  formatChildOf,
+  withCurrentFormat,
+} from '../../../../core/events/topics/data-format.ts';
 import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
@@ -19,17 +24,23 @@ import { PROCESSES_PATH, readLiveProcesses } from '../health/process-facts.ts';
 import { refuseOlderWorkers } from './older-processes.ts';
 import type { Upgrade } from './step.ts';
 
-const FORMAT_PATH = `${CATALOG_PATH}/${formatChildOf(DATA_FORMAT)}`;
-/** Format 18 has the same steps, and later ones only add to what is stored. */
-const FORMAT_18_PATH = `${CATALOG_PATH}/${formatChildOf(18)}`;
+const FORMAT_PATH = formatPathOf(DATA_FORMAT);
+/** The last format of 0.1.x. It stands for the earlier ones too: they need the same steps, and their znodes list no pipelines. */
+const FORMAT_OF_0_1 = 17;
 const LOOK_MS = 250;
+
+/** A pipeline that an earlier release has run last. */
+interface EarlierPipeline {
+  readonly storedName: string;
+  /** It has had the steps up to this format. */
+  readonly format: number;
+}
 
 /** What is left to do. */
 interface Remainder {
   /** Whether no start has completed the steps yet. */
   readonly isFirst: boolean;
-  /** The stored names of the pipelines that an earlier release has run last. */
-  readonly earlier: readonly string[];
+  readonly earlier: readonly EarlierPipeline[];
   /** The id of the process that runs the steps. */
   readonly by?: string | undefined;
 }
@@ -56,7 +67,7 @@ export async function upgradeData(host: UpgradeHost): Promise<void> {
   let awaited: string | undefined;
   for (;;) {
     const stored = (await readRemainder(znodes)) ?? (await surveyData(znodes));
-    if (!stored.isFirst && !stored.earlier.some((name) => own.includes(name))) {
+    if (!stored.isFirst && !stored.earlier.some(({ storedName }) => own.includes(storedName))) {
       // A plain ensemble has no znodes of ours.
       if (stored.version !== null || checked.topics.length === 0 || (await store(znodes, stored))) return;
       continue;
@@ -83,12 +94,17 @@ async function runSteps(stored: StoredRemainder, host: UpgradeHost): Promise<boo
   const { entries } = await readCatalog(znodes);
   const own = checked.pipelines.map(({ config }) => config.storedName);
   // A pipeline that was forgotten meanwhile is a new one.
-  const known = stored.earlier.filter((name) => entries.some(({ storedName }) => storedName === name));
-  const pipelines = checked.pipelines.filter(({ config }) => known.includes(config.storedName));
-  const upgrade: Upgrade = { ...host, pipelines, entries, topics: await host.topics() };
+  const known = stored.earlier.filter((one) => entries.some(({ storedName }) => storedName === one.storedName));
+  const topics = await host.topics();
+  const work = UPGRADE_STEPS.flatMap(({ format, steps }) => {
+    const behind = new Set(known.filter((one) => one.format < format).map(({ storedName }) => storedName));
+    const pipelines = checked.pipelines.filter(({ config }) => behind.has(config.storedName));
+    const upgrade: Upgrade = { ...host, pipelines, entries, topics };
+    return steps.map((step) => ({ step, upgrade }));
+  });
 
   const refusals = [];
-  for (const step of UPGRADE_STEPS) refusals.push(...((await step.check?.(upgrade)) ?? []));
+  for (const { step, upgrade } of work) refusals.push(...((await step.check?.(upgrade)) ?? []));
   if (refusals.length > 0) {
     // The checks may have seen what another process has half converted.
     if (((await readRemainder(znodes))?.version ?? null) !== stored.version) return false;
@@ -100,44 +116,57 @@ async function runSteps(stored: StoredRemainder, host: UpgradeHost): Promise<boo
   const claimed = { ...stored, by: undefined, version: (stored.version ?? -1) + 1 };
   try {
     if (stored.isFirst) await lockOut(stored, host);
-    for (const step of UPGRADE_STEPS) await step.convert?.(upgrade);
+    for (const { step, upgrade } of work) await step.convert?.(upgrade);
   } catch (error) {
     // After a failed reload, this process lives on, and others must not wait for it.
     await Promise.allSettled([store(znodes, claimed)]);
     throw error;
   }
-  return await store(znodes, { ...claimed, isFirst: false, earlier: known.filter((name) => !own.includes(name)) });
+  const earlier = known.filter(({ storedName }) => !own.includes(storedName));
+  return await store(znodes, { ...claimed, isFirst: false, earlier });
 }
 
 async function lockOut({ earlier }: Remainder, { znodes, ownId }: UpgradeHost): Promise<void> {
   if (ownId !== undefined) {
     // One that has started since our own start has either read the format, or is listed by now.
     await refuseOlderWorkers(znodes);
-    await (await import('./fence.ts')).fenceOlderWorkers(znodes, earlier);
+    const pipelines = earlier.map(({ storedName }) => storedName);
+    await (await import('./fence.ts')).fenceOlderWorkers(znodes, pipelines);
   }
   for (const child of (await znodes.children(CATALOG_PATH)).filter(isGuardName))
     await znodes.removeTree(`${CATALOG_PATH}/${child}`);
 }
 
-async function readRemainder(znodes: EventZnodes, path = FORMAT_PATH): Promise<StoredRemainder | null> {
+function formatPathOf(format: number): string {
+  return `${CATALOG_PATH}/${formatChildOf(format)}`;
+}
+
+async function readRemainder(znodes: EventZnodes, format = DATA_FORMAT): Promise<StoredRemainder | null> {
+  const path = formatPathOf(format);
   const found = await znodes.read(path);
   if (found === null) return null;
   const { isFirst, earlier, by } = parseJsonZnode(path, found.data);
   return {
     isFirst: isFirst === true,
-    earlier: Array.isArray(earlier) ? earlier : [],
+    // Formats 18 and 19 list only the names of what 0.1.x has left.
+    earlier: (Array.isArray(earlier) ? earlier : []).map((one) =>
+      typeof one === 'string' ? { storedName: one, format: FORMAT_OF_0_1 } : one,
+    ),
     by: typeof by === 'string' ? by : undefined,
     version: found.version,
   };
 }
 
+/** Takes over what the last upgrade has left. Every other pipeline of the catalog has that upgrade's format. */
 async function surveyData(znodes: EventZnodes): Promise<StoredRemainder> {
-  const begun = await readRemainder(znodes, FORMAT_18_PATH);
-  if (begun !== null) return { isFirst: true, earlier: begun.earlier, version: null };
   const [{ entries }, ids] = await Promise.all([readCatalog(znodes), znodes.read(PRODUCER_IDS_PATH)]);
   const hasOldLog = ids !== null && parseJsonZnode(PRODUCER_IDS_PATH, ids.data).format !== DATA_FORMAT;
-  const earlier = entries.map(({ storedName }) => storedName);
-  return { isFirst: hasOldLog || earlier.length > 0, earlier, version: null };
+  const format = Math.max(FORMAT_OF_0_1, formatAmong(await znodes.children(CATALOG_PATH)));
+  const last = format > FORMAT_OF_0_1 ? await readRemainder(znodes, format) : null;
+  const earlier = entries.map(
+    ({ storedName }) => last?.earlier.find((one) => one.storedName === storedName) ?? { storedName, format },
+  );
+  return { isFirst: last !== null || hasOldLog || earlier.length > 0, earlier, version: null };
 }
 
 /** The first call writes the format, to the catalog and to the event log at once. @returns false if another process was faster */
