@@ -35,6 +35,7 @@ export interface EntriesRange extends EntriesOptions {
 export class StoredEntries {
   readonly records: KeyStore;
   readonly #key: string;
+  readonly #stem: string;
   /** Null while the key has no entry. */
   #generation: number | null;
   readonly #uncommitted: readonly EntryChanges[];
@@ -43,14 +44,11 @@ export class StoredEntries {
 
   /** @param uncommitted  the oldest first. The store may have the first of them already */
   constructor(records: KeyStore, key: string, uncommitted: readonly EntryChanges[] = []) {
-    const range = keyNoteRange('e', key);
-    const text =
-      records.note(keyNoteRange('x', key).from)?.text ??
-      records.noteNames({ ...range, limit: 1 })[0]?.slice(range.from.length);
     const clear = uncommitted.findLastIndex(({ texts }) => texts === null);
     this.records = records;
     this.#key = key;
-    this.#generation = text === undefined ? null : Number.parseInt(text, 10);
+    this.#stem = keyNoteRange('e', key).from;
+    this.#generation = records.generationOf(key);
     this.#uncommitted = uncommitted.slice(clear + 1);
     this.#isCleared = clear >= 0;
   }
@@ -99,21 +97,29 @@ export class StoredEntries {
   recordsOf({ texts }: Pick<EntryChanges, 'texts'>, partition: number): StoreRecord[] {
     if (texts !== null) {
       this.#generation ??= 0;
-      return Array.from(texts, ([name, text]) => noteOf(partition, this.#prefix + name, text));
+      return Array.from(texts, ([name, text]) => this.recordOf(name, text, partition));
     }
     if (this.#generation === null) return [];
     this.#generation += 1;
     return [noteOf(partition, keyNoteRange('x', this.#key).from, String(this.#generation))];
   }
 
+  /** The same for one entry. */
+  recordOf(name: string, text: string | null, partition: number): Extract<StoreRecord, { type: 'note' }> {
+    this.#generation ??= 0;
+    return { type: 'note', partition, name: this.#prefix + name, text, expiresMs: NEVER, ofKey: this.#key };
+  }
+
   get #prefix(): string {
-    return `${keyNoteRange('e', this.#key).from}${this.#generation ?? 0}/`;
+    return `${this.#stem}${this.#generation ?? 0}/`;
   }
 }
 
 /** The key whose entries a record changes; null for any other record. */
 export function keyOfEntryRecord(record: StoreRecord): string | null {
-  return record.type === 'note' && /^[ex]\//.test(record.name) ? keyInNoteName(record.name) : null;
+  if (record.type !== 'note') return null;
+  const { name, ofKey } = record;
+  return name.startsWith('e/') || name.startsWith('x/') ? (ofKey ?? keyInNoteName(name)) : null;
 }
 
 export function startsGeneration(record: StoreRecord): boolean {

@@ -13,6 +13,12 @@ export const ENTRY_HEADER = 'tk-entry';
 export const STATE_TYPE = 'threadkeeper.state';
 const SOURCE = 'threadkeeper:entry';
 
+/** What the full records of one commit have in common. */
+export interface RecordStamp {
+  readonly source: string;
+  readonly time: string;
+}
+
 /** @param data  JSON. Undefined deletes the key */
 export function shortEntry(id: string, partitionkey: string, data?: unknown): CloudEvent {
   if (data === undefined) return { specversion: '1.0', id, source: SOURCE, type: STATE_TYPE, partitionkey };

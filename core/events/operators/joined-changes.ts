@@ -4,7 +4,7 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { STATE_TYPE, shortEntry } from '../envelope/short-entry.ts';
+import { type RecordStamp, STATE_TYPE, shortEntry } from '../envelope/short-entry.ts';
 import type { TableChange } from './state-table.ts';
 
 /** What one batch has changed in one table. */
@@ -17,11 +17,6 @@ export interface ChangedTable {
 interface JoinedTable {
   readonly partition: number;
   readonly changes: Map<string, TableChange>;
-}
-
-export interface RecordStamp {
-  readonly source: string;
-  readonly time: string;
 }
 
 /** A value that another thread has encoded. Most are replaced before their commit, and are never parsed. */
@@ -45,7 +40,7 @@ export class JoinedChanges {
       const table = this.#tables.get(lead) ?? { partition, changes: new Map() };
       this.#tables.set(lead, table);
       more -= table.changes.size;
-      for (const change of changes) join(table.changes, change);
+      join(table.changes, changes);
       more += table.changes.size;
     }
     return more;
@@ -60,7 +55,8 @@ export class JoinedChanges {
     for (const [lead, { partition, changes }] of this.#tables) {
       for (const { key, value } of changes.values()) {
         const data: unknown = value instanceof EntryText ? JSON.parse(value.text) : value;
-        const [id, partitionkey] = [nextId(partition), `${lead}${JSON.stringify(key)}]`];
+        const id = nextId(partition);
+        const partitionkey = `${lead}${JSON.stringify(key)}]`;
         records.push(stamp === null ? shortEntry(id, partitionkey, data) : fullEntry(stamp, id, partitionkey, data));
       }
     }
@@ -73,12 +69,14 @@ function fullEntry({ source, time }: RecordStamp, id: string, partitionkey: stri
   return { specversion: '1.0', id, source, time, type: STATE_TYPE, partitionkey, data };
 }
 
-function join(changes: Map<string, TableChange>, change: TableChange): void {
-  const { key, value } = change;
-  const { isNew } = changes.get(key) ?? change;
-  if (isNew && value === undefined) changes.delete(key);
-  else if (isNew === change.isNew) changes.set(key, change);
-  else changes.set(key, isNew ? { key, value, isNew } : { key, value });
+function join(joined: Map<string, TableChange>, changes: readonly TableChange[]): void {
+  for (const change of changes) {
+    const { key, value } = change;
+    const { isNew } = joined.get(key) ?? change;
+    if (isNew && value === undefined) joined.delete(key);
+    else if (isNew === change.isNew) joined.set(key, change);
+    else joined.set(key, isNew ? { key, value, isNew } : { key, value });
+  }
 }
 
 export function countChanges(tables: readonly ChangedTable[]): number {

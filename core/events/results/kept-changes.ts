@@ -33,7 +33,7 @@ export type KeptChanges = ReadonlyMap<string, { readonly from: number; readonly 
 export interface KeptEffect {
   readonly text?: string | null;
   /** The rank for the note of a deletion. Null removes that note. */
-  readonly deletedMs?: number | null;
+  readonly deletedMs?: number | null | undefined;
   readonly reply?: Reply;
 }
 

@@ -40,6 +40,7 @@ const TABLE_LEAD = '\uffff'.repeat(4);
 /** Above the keys of all tables. */
 export const TABLES_END = `${TABLE_LEAD}\uffff`;
 const LEAD_AND_TABLE = /^\uffff{4}([\w.-]*)\//;
+const BEFORE_VALUE = '[null,{"value":';
 const BEFORE_RANK = ',"rankMs":';
 
 export interface KeptTableOutline {
@@ -107,8 +108,8 @@ export function keyRangesOf(table: string): readonly Omit<KeyRange, 'limit'>[] {
 
 /** Undoes `storedKeyOf`. Any other key is one of the table ''. */
 export function placeOfKey(stored: string): { readonly table: string; readonly key: string } {
-  const [lead = '', table = ''] = (stored.startsWith(TABLE_LEAD) && LEAD_AND_TABLE.exec(stored)) || [];
-  return { table, key: stored.slice(lead.length) };
+  const found = stored.startsWith(TABLE_LEAD) ? LEAD_AND_TABLE.exec(stored) : null;
+  return found === null ? { table: '', key: stored } : { table: found[1] ?? '', key: stored.slice(found[0].length) };
 }
 
 /** The beginnings of the stored keys of each table that has a key or a note, also of one that a deploy has removed. */
@@ -171,6 +172,11 @@ export function rankIn(text: string): number | null {
 /** The part of such a text that is the same for equal values. */
 export function valueTextIn(text: string): string {
   return text.slice(0, text.lastIndexOf(BEFORE_RANK));
+}
+
+/** The JSON of the value in such a text. */
+export function valueJsonIn(text: string): string {
+  return text.slice(BEFORE_VALUE.length, text.lastIndexOf(BEFORE_RANK));
 }
 
 /** The name of a window's entry in a history, so those sort by their start. */

@@ -33,9 +33,10 @@ import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, type StoredTask, taskIn } from '../tasks/task-record.ts';
 import { STAMPS_PER_MS } from '../tenants/lane.ts';
 import { BacklogIndex } from './backlog-index.ts';
+import { KeptRows, type StoredKey } from './kept-rows.ts';
 import { placeOfKey } from './kept-values.ts';
 import { dueMsOf, keyRecordText, labelsTextOf, parseKeyRecord } from './key-record.ts';
-import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
+import { addNoteRecords, isLarge, pieceNamesOf } from './large-notes.ts';
 import { lineCountOf } from './packs.ts';
 import { PhaseIndex, type StandingRule } from './phase-index.ts';
 import {
@@ -72,11 +73,7 @@ export interface DueEntry {
   readonly name: string;
 }
 
-export interface StoredKey {
-  readonly key: string;
-  readonly partition: number;
-  readonly text: string;
-}
+export type { StoredKey };
 
 export interface PartitionCounts {
   keys: number;
@@ -127,6 +124,7 @@ export class KeyStore {
   onDue: (kind: DueKind, partition: number, at: string, dueMs: number) => void = () => {};
   readonly #store: OrderedStore;
   readonly #noteCounts: StoredCounts;
+  readonly #rows = new KeptRows();
   /** By the first character of their names: whether it may have such notes. */
   readonly #noteKinds = new Map<string, boolean>();
   /** A stored task is read for its start, for its end and for its removal. So the latest stay parsed, by ref. */
@@ -151,6 +149,7 @@ export class KeyStore {
 
   /** Gives the store what the indexes have gathered in memory. Call it before each save. @param keys  for each index. Default: all */
   flush(keys = Infinity): void {
+    this.#rows.clear();
     this.#noteCounts.flush(keys);
     this.labels.flush(keys);
     this.phases.flush(keys);
@@ -162,8 +161,26 @@ export class KeyStore {
   /** The key's record. If it has several, this has the newest state and the timers of all. */
   key(key: string): StoredKey | null {
     const home = this.#home(key);
-    const older = home === null ? [] : this.#olderOf(key);
-    return home === null || older.length === 0 ? home : { ...home, text: older.reduce(withTimersOf, home.text) };
+    if (home === null || this.counts.splits === 0) return home;
+    return { ...home, text: this.#olderOf(key).reduce(withTimersOf, home.text) };
+  }
+
+  /** Like `key`, for one that `keep` is about to write. It stays at hand for later commits and reads. */
+  keptKey(key: string): StoredKey | null {
+    if (this.#rows.get(key) === undefined) this.#rows.add(key, this.#home(key));
+    return this.key(key);
+  }
+
+  /** The generation of the key's entries that counts (stored-entries.ts). Null while it has no entry. */
+  generationOf(key: string): number | null {
+    const row = this.#rows.get(key);
+    if (row?.history !== undefined) return row.history.generation;
+    const { from, before } = keyNoteRange('e', key);
+    const [name] = this.noteNames({ from, before, limit: 1, reverse: row !== undefined });
+    const text = this.note(keyNoteRange('x', key).from)?.text ?? name?.slice(from.length);
+    const generation = text === undefined ? null : Number.parseInt(text, 10);
+    if (row !== undefined) row.history = { generation, last: name === undefined ? null : this.noteHead(name) };
+    return generation;
   }
 
   keys(range: KeyRange): StoredKey[] {
@@ -202,9 +219,14 @@ export class KeyStore {
       else if (record.type === 'waiting' || (record.text !== null && isTimelineNote(record.name))) records.push(record);
       // Nothing would remove the pieces of a note that the same commit replaces.
       else if (!isLarge(record) || lastNote(record.name) === record)
-        records.push(...noteRecords(record, this.noteHead(record.name)));
+        addNoteRecords(record, this.#replacedBy(record), records);
     }
     return records;
+  }
+
+  #replacedBy(note: NoteChange): Note | null {
+    const known = this.#rows.replacedBy(note);
+    return known === undefined ? this.noteHead(note.name) : known;
   }
 
   readonly #mayBeRanked = ({ partition, id }: Omit<WaitingEntry, 'text'>): boolean =>
@@ -213,6 +235,7 @@ export class KeyStore {
   #withReplaced(record: Extract<StoreRecord, { type: 'key' }>, into: StoreRecord[]): void {
     const { key, partition } = record;
     const home = this.#home(key);
+    if (this.counts.splits === 0 && (home === null || home.partition === partition)) return void into.push(record);
     const older = this.#olderOf(key);
     for (const one of older) {
       const text = keyRecordText({ state: parseKeyRecord(one.text).state, timers: [], dead: [] });
@@ -421,11 +444,18 @@ export class KeyStore {
     const after = dueMsOf(next?.text ?? null);
     if (home !== null && before !== null && (before !== after || home.partition !== next?.partition))
       this.#store.set(dueKey('timer', home.partition, before, key), null);
-    this.#listTimer(next);
-    if (home !== null) this.#countKey(home, before, -1);
-    if (next !== null) this.#countKey(next, after, 1);
+    if (after !== null) this.#listTimer(next);
+    const timers = Number(after !== null) - Number(before !== null);
+    if (home !== null && home.partition === next?.partition)
+      this.#count(home, 0, next.text.length - home.text.length, timers);
+    else {
+      if (home !== null) this.#count(home, -1, -keyBytes(key, home.text), -Number(before !== null));
+      if (next !== null) this.#count(next, 1, keyBytes(key, next.text), Number(after !== null));
+    }
     this.#relabel(key, home, next);
     if (home !== null || next !== null) this.#store.set(`k${key}`, next && `${next.partition} ${next.text}`);
+    const row = this.#rows.get(key);
+    if (row !== undefined) row.record = next;
   }
 
   /** A timer whose firing waits in the backlog is not listed, or it would come due again and again. */
@@ -439,6 +469,7 @@ export class KeyStore {
   #relabel(key: string, home: StoredKey | null, next: StoredKey | null): void {
     const before = labelsTextOf(home?.text ?? null);
     const after = labelsTextOf(next?.text ?? null);
+    if (before === '' && after === '') return;
     this.labels.update(key, before, after);
     this.phases.onRecord(key, before, after);
     if (home !== null && before !== '') this.#countLabels(home, before, -1);
@@ -497,8 +528,9 @@ export class KeyStore {
     const { partition, name, text, expiresMs } = note;
     const value = text === null ? null : `${partition} ${expiresMs} ${text}`;
     if (value !== null) this.#noteKinds.set(name.charAt(0), true);
-    if (value === null || !this.#store.add(`n${name}`, value)) {
-      const before = this.noteHead(name);
+    const known = this.#rows.replacedBy(note);
+    if (value === null || known || !this.#store.add(`n${name}`, value)) {
+      const before = known ?? this.noteHead(name);
       if (value === null && before?.partition !== partition) return;
       if (before?.expiresMs === NEVER) this.#countLasting(before, -1);
       else if (before !== null) this.#removeExpiry(before);
@@ -506,6 +538,8 @@ export class KeyStore {
       this.#readTasks.delete(name);
     }
     this.#countsOf(partition);
+    if (name.startsWith('e/')) this.#rows.onEntry(note.ofKey ?? keyInNoteName(name) ?? '', note);
+    if (name.startsWith('x/')) this.#rows.clear();
     if (name.startsWith('d/')) this.#store.set(`d${keyInNoteName(name)}`, text === null ? null : '');
     if (text === null) return;
     if (expiresMs === NEVER) this.#countLasting(note, 1);
@@ -520,7 +554,7 @@ export class KeyStore {
     if (task !== null) this.#hasTasks = sign > 0 ? true : null;
     if (task !== null) this.tasks[sign > 0 ? 'add' : 'remove'](task);
     else if (!name.startsWith('e/')) return;
-    this.#noteCounts.add(task?.key ?? keyInNoteName(name) ?? '', sign);
+    this.#noteCounts.add(task?.key ?? note.ofKey ?? keyInNoteName(name) ?? '', sign);
   }
 
   /** Timeline entries share index entries, which saves about a fifth of their cost. */
@@ -542,6 +576,8 @@ export class KeyStore {
   }
 
   #home(key: string): StoredKey | null {
+    const row = this.#rows.get(key);
+    if (row !== undefined) return row.record;
     const value = this.#store.get(`k${key}`);
     if (value === null) return null;
     const space = value.indexOf(' ');
@@ -574,13 +610,14 @@ export class KeyStore {
     this.onDue(kind, partition, at, Math.ceil(dueMs));
   }
 
-  #countKey({ key, partition, text }: StoredKey, dueMs: number | null, sign: 1 | -1): void {
+  /** Adds so many keys, bytes and timers to the counts of a key's partition and table. */
+  #count({ key, partition }: StoredKey, keys: number, bytes: number, timers: number): void {
     const counts = this.#countsOf(partition);
-    counts.keys += sign;
-    counts.bytes += sign * keyBytes(key, text);
-    if (dueMs !== null) counts.timers += sign;
+    counts.keys += keys;
+    counts.bytes += bytes;
+    counts.timers += timers;
     const { table } = placeOfKey(key);
-    if (table !== '') countInTable(counts, table, sign, keyBytes(key, text));
+    if (table !== '') countInTable(counts, table, keys, bytes);
     invariant(counts.keys >= 0, 'E323: the store removes only keys that it has counted');
     invariant(counts.timers >= 0, 'E323: the store removes only timers that it has counted');
   }
@@ -591,11 +628,15 @@ export class KeyStore {
   }
 }
 
-function countInTable(counts: PartitionCounts, name: string, sign: 1 | -1, bytes: number): void {
+function countInTable(counts: PartitionCounts, name: string, keys: number, bytes: number): void {
   counts.tables ??= [];
-  const table = counts.tables.find((one) => one.name === name);
-  if (table === undefined) counts.tables.push({ name, keys: sign, bytes: sign * bytes });
-  else Object.assign(table, { keys: table.keys + sign, bytes: table.bytes + sign * bytes });
+  for (const table of counts.tables) {
+    if (table.name !== name) continue;
+    table.keys += keys;
+    table.bytes += bytes;
+    return;
+  }
+  counts.tables.push({ name, keys, bytes });
 }
 
 const NONE: readonly StoredKey[] = [];

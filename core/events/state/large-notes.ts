@@ -13,6 +13,7 @@ import { keyInNoteName, NEVER, type NoteChange } from './record-format.ts';
 /** At three bytes for a character, a piece stays below Kafka's usual limit of 1 MB. */
 const PIECE_CHARS = 256 * 1024;
 const HEAD = '\u0001';
+const NO_PIECES: readonly string[] = [];
 
 /** Only notes that are named by a key are split, so that an erase finds their pieces. */
 export function isLarge({ name, text }: NoteChange): boolean {
@@ -21,13 +22,16 @@ export function isLarge({ name, text }: NoteChange): boolean {
 
 /** Empty unless the stored note is a head. */
 export function pieceNamesOf({ name, text }: Pick<NoteChange, 'name' | 'text'>): readonly string[] {
-  if (text === null || !text.startsWith(HEAD)) return [];
+  if (text === null || !text.startsWith(HEAD)) return NO_PIECES;
   return Array.from({ length: Number(text.slice(2)) }, (_, number) => `+${text[1]}.${number}/${name}`);
 }
 
-/** The records that replace a stored note, in order. */
-export function noteRecords<Change extends NoteChange>(note: Change, stored: NoteChange | null): Change[] {
-  const records: Change[] = [];
+/** Adds the records that replace a stored note, in order. */
+export function addNoteRecords<Change extends NoteChange>(
+  note: Change,
+  stored: NoteChange | null,
+  records: { push(...records: NoInfer<Change>[]): void },
+): void {
   const { partition } = stored ?? note;
   if (partition !== note.partition) records.push({ ...note, partition, text: null });
   if (isLarge(note)) {
@@ -39,7 +43,6 @@ export function noteRecords<Change extends NoteChange>(note: Change, stored: Not
     );
   } else records.push(note);
   if (stored !== null) for (const name of pieceNamesOf(stored)) records.push({ ...note, partition, name, text: null });
-  return records;
 }
 
 function split(text: string): string[] {

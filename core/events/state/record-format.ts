@@ -17,8 +17,9 @@
 
 import { ownString } from '../../kit/own-string.ts';
 import type { Delivery } from '../contracts.ts';
-import type { EventInit } from '../envelope/envelope.ts';
+import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
+import type { RecordStamp } from '../envelope/short-entry.ts';
 import {
   canStayText,
   dataTextOf,
@@ -37,6 +38,7 @@ const NOTE = 'threadkeeper.note';
 const EVENT_TYPES = { waiting: WAITING, key: KEY, note: NOTE } as const;
 const TYPES_BY_KEY: Readonly<Record<string, string>> = { 'w/': WAITING, 'k/': KEY, 'n/': NOTE };
 const ZERO = 0x30;
+const NO_STAMP: RecordStamp = { source: '', time: '' };
 
 /** `as` of a delayed event. Those in the queue of their key are stored with the number of their attempt. */
 export const AS_DELAYED = 0;
@@ -131,7 +133,11 @@ export function timelineGroupOf(name: string): string {
 }
 
 /** A null text removes the note. */
-export type NoteChange = Omit<Note, 'text'> & { readonly text: string | null };
+export interface NoteChange extends Omit<Note, 'text'> {
+  readonly text: string | null;
+  /** Set only for an entry whose writer knows the key in its name. It is not stored. */
+  readonly ofKey?: string;
+}
 
 export interface WaitingRecord {
   readonly type: 'waiting';
@@ -256,12 +262,17 @@ export function usualKeyIn(text: string): string | undefined {
 }
 
 export function storeEvent(record: StoreRecord, id: string): EventInit {
+  const { specversion: _, source: _source, time: _time, ...event } = completeStoreEvent(record, id, NO_STAMP);
+  return event;
+}
+
+/** The same as `completeEvent` makes of `storeEvent`, without a copy or a check. */
+export function completeStoreEvent(record: StoreRecord, id: string, { source, time }: RecordStamp): CloudEvent {
   const type = EVENT_TYPES[record.type];
   const partitionkey = topicKeyOf(record);
-  const text = record.type === 'note' && record.text !== null ? `${record.expiresMs}:${record.text}` : record.text;
-  return text === null
-    ? { id, type, partitionkey }
-    : { id, type, partitionkey, datacontenttype: 'text/plain', data: text };
+  if (record.text === null) return { specversion: '1.0', id, source, time, type, partitionkey };
+  const data = record.type === 'note' ? `${record.expiresMs}:${record.text}` : record.text;
+  return { specversion: '1.0', id, source, time, type, partitionkey, datacontenttype: 'text/plain', data };
 }
 
 function topicKeyOf(record: StoreRecord): string {

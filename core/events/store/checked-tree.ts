@@ -40,7 +40,7 @@ interface Page {
   readonly refs: (number | string)[];
   /** The checksums of those records. Null where the child or value has changed since the last save. */
   readonly sums: (number | null)[];
-  /** Its memory when it was last read or saved. */
+  /** Its memory when it was last read or saved. 0 for a new page. */
   bytes: number;
   /** Where its last entry was inserted; -1 if that is unknown. */
   insertedAt: number;
@@ -58,6 +58,8 @@ const BRANCH_ENTRIES = 64;
 const PAGE_KEY_CHARS = 8192;
 const PREFIX_CHARS_MIN = 8;
 const INLINE_CHARS = 24;
+/** Added values up to this length stay in a leaf that was never saved. A flood of them then costs the engine one record for each leaf. */
+const PACKED_CHARS = 256;
 const LEAF_SLOTS = 64;
 /** Estimates of the overhead in V8. A character counts as one byte, so text outside Latin-1 takes up to twice its share. */
 const ENTRY_BYTES = 64;
@@ -212,7 +214,7 @@ export class CheckedTree {
     const page = path?.page ?? leaf;
     if (path !== null) this.#markChanged(path);
     insertEntry(page, index, key, '');
-    page.sums[index] = this.#putValue(page, index, value);
+    page.sums[index] = this.#putValue(page, index, value, page.bytes === 0 ? PACKED_CHARS : INLINE_CHARS);
     this.changedBytes += entryBytes(key, value);
     if (path === null) page.insertedAt = index;
     else this.#split(path, key);
@@ -448,12 +450,12 @@ export class CheckedTree {
     this.#changedValues.delete(key);
     left.bytes -= entryBytes(key, value);
     if (this.#values.has(key)) this.#cacheValue(key, value);
-    return this.#putValue(leaf, index, value);
+    return this.#putValue(leaf, index, value, INLINE_CHARS);
   }
 
   /** Returns the value's checksum. */
-  #putValue(leaf: Page, index: number, value: string): number {
-    if (value.length <= INLINE_CHARS) {
+  #putValue(leaf: Page, index: number, value: string, inlineChars: number): number {
+    if (value.length <= inlineChars) {
       this.#dropValue(leaf, index);
       leaf.refs[index] = value;
       return 0;

@@ -10,11 +10,11 @@
 
 import { importedEntries } from '../../../core/compat/kept-deletions.ts';
 import { mayUndoEdit, noteOfEdit } from '../../../core/events/backfill/manual-edits.ts';
-import { type EntryChanges, parseEntryChanges } from '../../../core/events/entries/entries.ts';
+import { parseEntryChanges } from '../../../core/events/entries/entries.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
 import { FencedError } from '../../../core/events/results/failure.ts';
-import { effectOf, type KeptChange } from '../../../core/events/results/kept-changes.ts';
+import { effectOf, type KeptChange, type KeptEffect } from '../../../core/events/results/kept-changes.ts';
 import type { Reply } from '../../../core/events/results/reply.ts';
 import {
   DELETION_MS,
@@ -27,7 +27,8 @@ import {
 } from '../../../core/events/state/kept-values.ts';
 import type { KeyStore } from '../../../core/events/state/key-store.ts';
 import { asPartialWindow } from '../../../core/events/state/partial-mark.ts';
-import { keyInNoteName, keyNoteRange, NEVER, type StoreRecord } from '../../../core/events/state/record-format.ts';
+import { keyInNoteName, keyNoteRange, NEVER } from '../../../core/events/state/record-format.ts';
+import type { Ended } from '../../../core/events/timeline/entry.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { retry } from '../../kit/retry.ts';
@@ -47,6 +48,7 @@ import type { TimelineWriter } from '../event-path/timeline-writer.ts';
 
 /** For the forwarded changes of one commit. */
 const RECORDS_MAX = 1000;
+const NO_REPLIES: readonly Reply[] = [];
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 
 interface KeptRecordsOptions extends SinkContext {
@@ -62,8 +64,11 @@ interface DraftedKey {
   text: string | null;
   /** The name of its last forwarded change. Later changes must not overtake that. */
   lastForwarded: string | undefined;
-  entries?: StoredEntries;
+  entries: StoredEntries | undefined;
 }
+
+type SetChange = Extract<KeptChange, { type: 'set' }>;
+type EndedChange = Pick<Ended, 'event' | 'outcome' | 'attempts' | 'record'> & Partial<Pick<Ended, 'entries'>>;
 
 export class KeptRecords implements CommitPart {
   readonly #options: KeptRecordsOptions;
@@ -103,8 +108,12 @@ export class KeptRecords implements CommitPart {
     const mayForward = this.#options.intake.store.isShared || this.#hasForwarded;
     let count = 0;
     for (const [key, { changes }] of batchOf(commit)?.kept ?? []) {
-      for (const change of changes) count += this.#recordsOf(change);
-      if (mayForward || changes.every(({ type }) => type === 'window')) continue;
+      let hasRecord = false;
+      for (const change of changes) {
+        count += this.#recordsOf(change);
+        hasRecord ||= change.type !== 'window';
+      }
+      if (mayForward || !hasRecord) continue;
       if (keys.has(key)) count -= 1;
       else keys.add(key);
     }
@@ -127,7 +136,7 @@ export class KeptRecords implements CommitPart {
   }
 
   /** The reply follows the commit that applies it. @returns whether it is committed, here or on its way home */
-  set(key: string, change: Extract<KeptChange, { type: 'set' }>): Promise<boolean> {
+  set(key: string, change: SetChange): Promise<boolean> {
     const { signal, onChange } = this.#options;
     const settled = new Promise<boolean>((onSettled) => {
       this.#commit({ what: 'a setState', isRetried: false, onSettled }, this.#recordsOf(change), (draft) => {
@@ -224,20 +233,24 @@ export class KeptRecords implements CommitPart {
   }
 
   #keyIn(draft: Draft, key: string): DraftedKey {
-    const keys = this.#drafted.get(draft) ?? new Map<string, DraftedKey>();
+    const keys = this.#drafted.get(draft) ?? this.#drafted.getOrInsert(draft, new Map());
     const known = keys.get(key);
     if (known !== undefined) return known;
-    const stored = this.#read((records) => records.key(key));
-    const lastIn = (records: KeyStore) => records.noteNames({ ...keyNoteRange('f', key), limit: 1, reverse: true })[0];
+    const stored = this.#read((records) => records.keptKey(key));
     const drafted = {
       key,
       home: stored?.partition ?? this.#newHomeOf(key, draft),
       // An erase may come earlier in this transaction.
       text: draft.changesKey(key) ? null : (stored?.text ?? null),
-      lastForwarded: this.#hasForwarded ? this.#read(lastIn) : undefined,
+      lastForwarded: this.#hasForwarded ? this.#lastForwardedOf(key) : undefined,
+      entries: undefined,
     };
-    this.#drafted.set(draft, keys.set(key, drafted));
+    keys.set(key, drafted);
     return drafted;
+  }
+
+  #lastForwardedOf(key: string): string | undefined {
+    return this.#read((records) => records.noteNames({ ...keyNoteRange('f', key), limit: 1, reverse: true }))[0];
   }
 
   #newHomeOf(storedKey: string, notes: Pick<Draft, 'noteOf'> & Partial<Pick<Draft, 'add'>>): number {
@@ -271,60 +284,73 @@ export class KeptRecords implements CommitPart {
   }
 
   #apply(change: KeptChange, drafted: DraftedKey, draft: Draft): readonly Reply[] {
-    const { key, home: partition } = drafted;
     if (change.type === 'window') {
-      for (const one of this.#entryRecords(drafted, { texts: new Map([[change.name, change.text]]) }))
-        if (one.text !== null || (one.type === 'note' && draft.noteOf(one.name) !== null)) draft.add(one);
-      return [];
+      const entry = this.#entriesOf(drafted).recordOf(change.name, change.text, drafted.home);
+      if (entry.text !== null || draft.noteOf(entry.name) !== null) draft.add(entry);
+      return NO_REPLIES;
     }
     if (change.type === 'partial') this.#markWindow(change.name, drafted, draft);
-    const imported = change.type === 'set' ? importedEntries(change.change) : undefined;
-    const {
-      text,
-      deletedMs = imported?.deletedMs,
-      reply,
-    } = effectOf(change, drafted.text, () => {
-      const deletion = draft.noteOf(deletionNameOf(key));
+    const effect = effectOf(change, drafted.text, () => {
+      const deletion = draft.noteOf(deletionNameOf(drafted.key));
       return deletion && Number(deletion.text);
     });
+    if (change.type === 'set') return this.#applySet(change, effect, drafted, draft);
+    const record = this.#write(effect, drafted, draft);
+    if (change.event !== undefined)
+      this.#addToTimeline({ event: change.event, outcome: 'handled', attempts: 1, record }, drafted, draft);
+    return NO_REPLIES;
+  }
+
+  #applySet({ change, event }: SetChange, effect: KeptEffect, drafted: DraftedKey, draft: Draft): readonly Reply[] {
+    const { reply } = effect;
     if (reply?.error !== undefined) return [reply];
-    const edit = change.type === 'set' ? noteOfEdit(key, change.change) : null;
+    const imported = importedEntries(change);
+    const edit = noteOfEdit(drafted.key, change);
     if (edit !== null && draft.noteOf(edit) === null)
       draft.add({ type: 'note', partition: 0, name: edit, text: '1', expiresMs: NEVER });
+    const record = this.#write({ ...effect, deletedMs: imported.deletedMs }, drafted, draft);
+    const entries = parseEntryChanges(imported.entries, 'JSON forms', Infinity);
+    if (entries !== undefined)
+      for (const one of this.#entriesOf(drafted).recordsOf(entries, drafted.home)) draft.add(one);
+    if (event !== undefined)
+      this.#addToTimeline({ event, outcome: 'set', attempts: 0, record, entries }, drafted, draft);
+    return reply === undefined ? NO_REPLIES : [reply];
+  }
+
+  /** @returns the key's record, if that has changed */
+  #write({ text, deletedMs }: KeptEffect, drafted: DraftedKey, draft: Draft): string | null | undefined {
+    const { key, home: partition } = drafted;
     const record = text === drafted.text ? undefined : text;
-    if (record !== undefined) draft.add({ type: 'key', partition, key, text: record });
-    if (record !== undefined) drafted.text = record;
+    if (record !== undefined) {
+      draft.add({ type: 'key', partition, key, text: record });
+      drafted.text = record;
+    }
     const deletion = deletedMs === null ? draft.noteOf(deletionNameOf(key)) : null;
     if (deletion !== null) draft.add({ ...deletion, type: 'note', text: null });
     if (typeof deletedMs === 'number')
       draft.add(deletionNote({ partition, key }, { rankMs: deletedMs, expiresMs: draft.nowMs + DELETION_MS }));
-    const entries = imported && parseEntryChanges(imported.entries, 'JSON forms', Infinity);
-    if (entries !== undefined) for (const one of this.#entryRecords(drafted, entries)) draft.add(one);
-    const { event, type } = change;
-    const outcome = type === 'set' ? 'set' : 'handled';
-    const ended = {
-      outcome,
-      attempts: Number(type !== 'set'),
-      error: undefined,
-      emitted: [],
-      record,
-      entries,
-    } as const;
-    const { table, key: shown } = placeOfKey(key);
-    if (event !== undefined) this.#options.timeline.addValue(shown, partition, { ...ended, event, table }, draft);
-    return reply === undefined ? [] : [reply];
+    return record;
+  }
+
+  #addToTimeline(ended: EndedChange, { key: storedKey, home }: DraftedKey, draft: Draft): void {
+    const { table, key } = placeOfKey(storedKey);
+    this.#options.timeline.addValue(
+      key,
+      home,
+      { entries: undefined, ...ended, error: undefined, emitted: [], table },
+      draft,
+    );
   }
 
   #markWindow(name: string, drafted: DraftedKey, draft: Draft): void {
-    for (const entry of this.#entryRecords(drafted, { texts: new Map([[name, null]]) })) {
-      const stored = entry.type === 'note' ? draft.noteOf(entry.name) : null;
-      if (stored !== null) draft.add({ ...entry, text: asPartialWindow(stored.text) });
-    }
+    const entry = this.#entriesOf(drafted).recordOf(name, null, drafted.home);
+    const stored = draft.noteOf(entry.name);
+    if (stored !== null) draft.add({ ...entry, text: asPartialWindow(stored.text) });
   }
 
-  #entryRecords(drafted: DraftedKey, changes: Pick<EntryChanges, 'texts'>): readonly StoreRecord[] {
+  #entriesOf(drafted: DraftedKey): StoredEntries {
     drafted.entries ??= this.#read((records) => new StoredEntries(records, drafted.key));
-    return drafted.entries.recordsOf(changes, drafted.home);
+    return drafted.entries;
   }
 
   /** At most. */

@@ -15,7 +15,7 @@ import { hasOldBacklog, OLD_BACKLOG, STORE_FORMAT } from '../../../../core/compa
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
 import type { StandingRule } from '../../../../core/events/state/phase-index.ts';
-import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/record-format.ts';
+import { completeStoreEvent, readStoreEvent, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { checkKeyStore } from '../../../../core/events/state/store-invariants.ts';
 import {
   anchorOf,
@@ -258,7 +258,7 @@ export class StateMirror {
     // The save reports its own failure.
     if (this.#lastRound !== null && wanted.length > FLUSH.keys) await this.#lastRound.catch(() => {});
     const records = await this.whenReady(() => this.read(asStored));
-    const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
+    const events = topic === undefined ? [] : this.#eventsOf(records);
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
       this.#move({ unreadId: events.at(-1)?.id ?? null });
       onWritten?.();
@@ -640,10 +640,11 @@ export class StateMirror {
     );
   }
 
-  #eventOf(record: StoreRecord): CloudEvent {
-    const { topics, pipeline } = this.#options;
-    this.#idCount += 1;
-    return topics.complete(storeEvent(record, this.#idPrefix + this.#idCount), `/pipelines/${pipeline}`);
+  #eventsOf(records: readonly StoreRecord[]): CloudEvent[] {
+    const stamp = this.#options.topics.stampOf(this.#options.pipeline);
+    const events: CloudEvent[] = [];
+    for (const record of records) events.push(completeStoreEvent(record, this.#idPrefix + ++this.#idCount, stamp));
+    return events;
   }
 
   #recordsOf(counts: RecordCounts): KeyStore {

@@ -16,7 +16,7 @@ export class Draft {
   readonly nowMs: number;
   readonly emission: Emission;
   readonly #store: { noteOf(name: string): Note | null };
-  readonly #keys = new Map<string, StoreRecord>();
+  readonly #keys = new Map<string, Extract<StoreRecord, { type: 'key' }>>();
   readonly #notes = new Map<string, Extract<StoreRecord, { type: 'note' }>>();
   /** The names of notes that the store does not have. */
   readonly #created = new Set<string>();
@@ -44,7 +44,11 @@ export class Draft {
       else newEntries.set(key, [note]);
     }
     const records = [...this.#others];
-    for (const [key, record] of this.#keys) records.push(...(newEntries.get(key) ?? []), record);
+    for (const record of this.#keys.values()) {
+      const entries = newEntries.get(record.key);
+      if (entries !== undefined) for (const entry of entries) records.push(entry);
+      records.push(record);
+    }
     return records.concat(notes, Array.from(this.#newTasks.values(), taskNote));
   }
 
@@ -55,7 +59,7 @@ export class Draft {
   }
 
   #addNote(note: Extract<StoreRecord, { type: 'note' }>): void {
-    this.#newTasks.delete(note.name);
+    if (this.#newTasks.size > 0) this.#newTasks.delete(note.name);
     if (note.text === null && this.#created.has(note.name)) this.#notes.delete(note.name);
     else this.#notes.set(note.name, note);
   }

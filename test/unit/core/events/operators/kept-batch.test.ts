@@ -64,6 +64,26 @@ t('it holds one value of a key, however many it gets', () => {
   assert.equal([all.records, all.chars], [one.records, one.chars]);
 });
 
+t('each window of a history gets its last value, whatever follows it', () => {
+  const ofWindow = (window: string | null, drops: readonly string[] = []) => ({ window, drops });
+  const histories = [ofWindow('p'), ofWindow('q'), ofWindow(null), ofWindow('q', ['p']), ofWindow(null, ['q'])];
+  const choices = histories.flatMap((history) => [1, 2].map((rankMs) => ({ history, rankMs })));
+  for (const drawn of choices.flatMap((a) => choices.flatMap((b) => choices.map((c) => [a, b, c])))) {
+    const values = drawn.map(({ history, rankMs }, at) => ({ ...kept({ at, rankMs: 7 }, rankMs), history }));
+    const expected = new Map<string, string | null>();
+    for (const { history, value } of values) {
+      for (const name of history.drops) expected.set(name, null);
+      if (history.window !== null) expected.set(history.window, JSON.stringify(value));
+    }
+    const { changes = [] } =
+      batchOf(values)
+        .encode(() => {}, 'in')
+        .get('a') ?? {};
+    const found = changes.flatMap((change) => (change.type === 'window' ? [[change.name, change.text] as const] : []));
+    assert.equal(new Map(found), expected, JSON.stringify(values));
+  }
+});
+
 t('no key of one table is a key of another, and a page of the unnamed one has no other', () => {
   const places = ['', 'days', 'days2'].flatMap((table) =>
     ['a', 'days/a', '2/a', storedKeyOf('days', 'a')].map((key) => ({ table, key })),
