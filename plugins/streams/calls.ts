@@ -8,8 +8,9 @@ import { bytesOf } from '../../core/events/operators/state-values.ts';
 import type { CallingStep, Prepared, PrepareScope } from '../../core/hooks/step-calls.ts';
 import type { Node, Source } from './graph.ts';
 import { type Item, withKey } from './item.ts';
-import { type ChainRun, inStep, type RunningStep } from './pass.ts';
-import type { Step, StepScope } from './step.ts';
+import { inStep } from './linked-step.ts';
+import type { PlacedStep } from './placed-steps.ts';
+import { type Step, valuesAfter } from './step.ts';
 import type { CallPlan } from './steps/map-async.ts';
 
 /** The most that one batch takes from one event. */
@@ -17,12 +18,23 @@ const VALUES_MAX = 4000;
 const ITEM_BYTES = 200;
 const NO_RUNS: PreparedEvent['runs'] = [];
 
+/** What has become of an event between a `from` and its last `mapAsync`. */
+export interface ChainRun {
+  /** As `from` has read it. Its value may have changed since. */
+  readonly read: Item;
+  /** For each step but the last: its position, and how many values have gone in and out. */
+  readonly counts: readonly (readonly [at: number, into: number, out: number])[];
+  /** The position of the last `mapAsync`, and its results. */
+  readonly lastAt: number;
+  readonly results: readonly Item[];
+}
+
 export interface PreparedEvent extends Prepared {
   /** One for each `from` that leads to a call. */
   readonly runs: readonly (ChainRun & { readonly fromAt: number })[];
 }
 
-interface Link extends RunningStep {
+interface Link extends PlacedStep {
   readonly calling: CallingStep | null;
 }
 
@@ -38,7 +50,7 @@ export class CallChains {
   /** By the position of their `from`. */
   readonly #chains = new Map<number, Chain>();
 
-  constructor(steps: readonly RunningStep[]) {
+  constructor(steps: readonly PlacedStep[]) {
     for (const { node } of steps) {
       const links = node.kind === 'from' ? linksFrom(node, steps) : [];
       const last = links.at(-1);
@@ -81,7 +93,7 @@ export class CallChains {
 }
 
 /** From this `from` to the last `mapAsync` behind it. Empty if there is none. */
-function linksFrom(source: Node, steps: readonly RunningStep[]): readonly Link[] {
+function linksFrom(source: Node, steps: readonly PlacedStep[]): readonly Link[] {
   const chain: Link[] = [];
   for (let running = steps[source.at]; running !== undefined;) {
     const { name, kind, plan, consumers } = running.node;
@@ -101,13 +113,10 @@ function callFor(item: Item, plan: CallPlan, step: CallingStep, scope: PrepareSc
   return scope.call({ step, key: item.key, value: item.value, invoke: (attempt) => plan.call(item, attempt) });
 }
 
-/** These steps use no scope. */
-const NO_SCOPE = {} as StepScope;
-
 function applyToAll(step: Step, items: readonly Item[]): readonly Item[] {
   const next: Item[] = [];
   for (const item of items) {
-    for (const output of step.apply(item, NO_SCOPE, 0)) if (output.type === 'next') next.push(output.item);
+    next.push(...valuesAfter(step, item));
     if (next.length > VALUES_MAX) throw new RangeError(`more than ${VALUES_MAX} values from one event`);
   }
   return next;

@@ -4,7 +4,7 @@
  */
 
 import type { CloudEvent } from 'threadkeeper/plugin';
-import { eventOf, hasOnlyBytes, type Item, itemOf, withoutRecord } from './item.ts';
+import { eventOf, hasOnlyBytes, type Item, itemOf, withoutRecord, withRank } from './item.ts';
 import type { Result } from './step.ts';
 import { valueIn, withoutDates } from './stored.ts';
 
@@ -48,5 +48,5 @@ export function resultIn(letter: CloudEvent): Result {
 /** Release 0.1.2 has stored waiting values in this form too. */
 export function restoredItem(event: CloudEvent, value: unknown): Item {
   const item = itemOf(withoutRecord(event, ATTRIBUTES), value);
-  return { ...item, rankMs: Number(event[RANK_ATTRIBUTE] ?? item.timeMs) };
+  return withRank(item, Number(event[RANK_ATTRIBUTE] ?? item.timeMs));
 }

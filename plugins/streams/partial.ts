@@ -8,7 +8,7 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { spanOfId } from '../operators/window/results.ts';
-import type { Item } from './item.ts';
+import { type Item, withCause } from './item.ts';
 import type { EarlierStep, StepState } from './step.ts';
 
 export const LACK_ENTRY = '!lacks';
@@ -18,17 +18,17 @@ const WITH_FIELD = ['window', 'sliding', 'groupBy'];
 
 type MarkingStep = Pick<EarlierStep, 'kind' | 'plan'>;
 
-export function isPartial({ cause }: Item): boolean {
-  return cause.partial === true;
+export function isPartial(item: Item): boolean {
+  return item.origin.isPartial;
 }
 
 export function asPartial(item: Item): Item {
-  return isPartial(item) ? item : { ...item, cause: { ...item.cause, partial: true } };
+  return isPartial(item) ? item : withCause(item, { ...item.cause, partial: true });
 }
 
 /** For a result of a window or of `groupBy`. */
 export function asPartialResult(item: Item): Item {
-  return { ...asPartial(item), value: { ...(item.value as object), partial: true } };
+  return asPartial(item).copy({ ...(item.value as object), partial: true });
 }
 
 /** Notes in a step's state that values up to and including this event time may be missing or partial. */

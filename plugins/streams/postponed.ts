@@ -10,9 +10,10 @@ import type { CloudEvent, EventClock, OperatorScope, StateStore } from 'threadke
 import { type RecordJson, recordJsonOf, withRecordJson } from '../../core/events/envelope/record-json.ts';
 import type { StateTable } from '../../core/events/operators/state-table.ts';
 import { TimeIndex } from '../../core/events/operators/time-index.ts';
+import type { Cause } from '../../core/events/records/cause.ts';
+import type { ChainRun } from './calls.ts';
 import type { Graph, Source } from './graph.ts';
 import type { Item } from './item.ts';
-import type { ChainRun } from './pass.ts';
 import { itemFrom, type StoredItem, storedItem } from './steps/waiting.ts';
 import { checkStorable, type StoredValue, storedValue, valueIn } from './stored.ts';
 
@@ -36,11 +37,12 @@ export interface PostponedEvent {
   readonly calls: { readonly step: string; readonly results: readonly Item[] } | null;
 }
 
-interface ReadEvent {
+/** An event as a `from` has read it. */
+export interface ReadEvent {
   readonly source: Source;
-  readonly event: CloudEvent;
+  readonly cause: Cause;
   readonly item: Item;
-  readonly run: ChainRun | undefined;
+  readonly calls: ChainRun | undefined;
 }
 
 export function hasPostponed(table: StateStore): boolean {
@@ -65,7 +67,7 @@ export function observePinned(
 
 /** Equal times go in the same order as in a backfill. @throws TypeError for a value that the state cannot hold */
 export function postpone(
-  { source, event, item, run }: ReadEvent,
+  { source, cause: { event }, item, calls: run }: ReadEvent,
   { nodes, inputs }: Graph,
   scope: OperatorScope,
 ): void {

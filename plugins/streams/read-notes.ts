@@ -16,6 +16,7 @@ import {
 } from '../../core/events/backfill/read-record.ts';
 import { eventTimeMs, newestMsIn } from '../../core/events/operators/event-clock.ts';
 import type { StateTable } from '../../core/events/operators/state-table.ts';
+import type { Cause } from '../../core/events/records/cause.ts';
 import type { Graph } from './graph.ts';
 
 interface KnownSpan {
@@ -47,10 +48,10 @@ export class ReadNotes {
   }
 
   /** For a value that all steps get. */
-  note(event: CloudEvent, topic: string, timeMs: number, scope: OperatorScope): void {
+  note(cause: Cause, topic: string, timeMs: number, scope: OperatorScope): void {
     const record = scope.state.get(READ_ENTRY) as ReadRecord;
     if (this.#isInLastSpan(record, topic, timeMs, scope)) return;
-    const place = placeOf(event, topic, scope);
+    const place = placeOf(cause, topic, scope);
     const source = sourceIn(record, place);
     const isEdited = place.partition === NOWHERE;
     const span = source && spanAt(source, timeMs);
@@ -62,7 +63,7 @@ export class ReadNotes {
       if (place.offset >= offset) return;
     }
     const next = withEvent(record, { ...place, timeMs, steps: this.#reached.get(topic) ?? [] });
-    scope.state.put(READ_ENTRY, isEdited ? withEdit(next, String(event.redriveof)) : next);
+    scope.state.put(READ_ENTRY, isEdited ? withEdit(next, String(cause.event.redriveof)) : next);
   }
 
   /**
@@ -99,9 +100,9 @@ export class ReadNotes {
   }
 }
 
-function placeOf(event: CloudEvent, topic: string, { place, topic: delivered }: OperatorScope) {
+function placeOf(cause: Cause, topic: string, { place, topic: delivered }: OperatorScope) {
   const { topicId = '', partition = 0, offset = -1 } = place ?? {};
-  if (offset < 0 && event.redriveedit !== undefined) return { topic, topicId: '', partition: NOWHERE, offset: 0 };
+  if (offset < 0 && cause.event.redriveedit !== undefined) return { topic, topicId: '', partition: NOWHERE, offset: 0 };
   if (offset < 0 || delivered !== topic) return { topic, topicId: '', partition: SOMEWHERE, offset: 0 };
   // On Kafka, a subscription puts the cluster before the topic's id.
   return { topic, topicId: topicId.slice(topicId.lastIndexOf('/') + 1), partition, offset };

@@ -29,7 +29,7 @@ interface OpenLetter extends SetAsideLetter {
 
 /**
  * Gives the first discard of each event its dead letter. The others are only counted.
- * @param input  the event of the pass, if it has one
+ * @param input  null for a tick
  */
 export function withLetters(
   outputs: readonly OperatorOutput[],
@@ -63,45 +63,11 @@ function canReadAgain({ node, side, item }: Refusal, event: CloudEvent): boolean
 }
 
 /** Whether this step and all before it can run again without an effect. A redrive skips `tap`. */
-function isRepeatable({ plan, kind, parents }: Node): boolean {
+export function isRepeatable({ plan, kind, parents }: Node): boolean {
   return plan.hasState !== true && kind !== 'mapAsync' && parents.every(isRepeatable);
 }
 
 function stepOf({ node, side, item }: Refusal, event: CloudEvent): LackingStep {
   const part = item.id.slice(event.id.length);
   return { name: node.name, ...(side > 0 && { side }), ...(part !== '' && { part }) };
-}
-
-/** The ways that a redriven event may take from its `from`. */
-export class RedriveRoute {
-  readonly #eventId: string;
-  readonly #steps: readonly LackingStep[];
-  /** The steps before those. */
-  readonly #before = new Set<Node>();
-
-  /** @param steps  those that have no value of their own @throws RangeError if a deploy has changed the way to one */
-  constructor(event: CloudEvent, steps: readonly LackingStep[], nodes: readonly Node[]) {
-    this.#eventId = event.id;
-    this.#steps = steps;
-    for (const { name, side = 0 } of steps) {
-      const node = nodes.find((one) => one.name === name);
-      const parent = node?.parents[side];
-      if (node === undefined || (parent !== undefined && !isRepeatable(parent)))
-        throw new RangeError(`step ${name} has set it aside, and a deploy has changed the way there: discard it`);
-      if (parent !== undefined) this.#before.add(parent);
-    }
-    for (const { parents } of this.#before) for (const parent of parents) this.#before.add(parent);
-  }
-
-  /** Whether this step lacks the value. From there on, it goes everywhere. */
-  endsAt(node: Node, itemId: string, side = 0): boolean {
-    return this.#steps.some(
-      ({ name, side: own = 0, part }) =>
-        name === node.name && own === side && (part === undefined || itemId === this.#eventId + part),
-    );
-  }
-
-  leadsThrough(node: Node): boolean {
-    return this.#before.has(node);
-  }
 }

@@ -160,6 +160,7 @@ const OF_OPERATORS = [
 
 /** A definition is one operator that runs others, so it needs more of the engine than they do. */
 const OF_STREAMS = [
+  'core/events/records/cause.ts',
   'core/events/scheduling/poison.ts',
   'core/events/backfill/',
   'core/events/contracts.ts',

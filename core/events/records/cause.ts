@@ -24,3 +24,14 @@ export function causeOf(event: CloudEvent): Cause {
   const { id, time, partial } = event;
   return { id, time, isTimeFilled: hasFilledTime(event), isPartial: partial === true, event };
 }
+
+/** What the steps need of an ordinary record. */
+export interface PlainValue {
+  /** Empty if it has none. */
+  readonly key: string;
+  /** Its event's time. */
+  readonly timeMs: number;
+  /** The steps own it. Null if it has none. */
+  readonly value: unknown;
+  readonly cause: Cause;
+}

@@ -13,11 +13,11 @@ import { spanOfId } from '../../operators/window/results.ts';
 import type { Graph, Node } from '../graph.ts';
 import type { Item } from '../item.ts';
 import { isPartial, noteLack } from '../partial.ts';
-import { NOTHING, passed, type Step, type StepPlan, type StepState } from '../step.ts';
+import type { Step, StepPlan, StepState } from '../step.ts';
 import { partOfState, prefixOf } from '../step-state.ts';
 import { tap } from '../steps/stateless.ts';
 
-const UNUSED = { kind: 'filter', plan: { create: () => ({ apply: () => NOTHING }) }, consumers: [] } as const;
+const UNUSED = { kind: 'filter', plan: { create: () => ({ push() {} }) }, consumers: [] } as const;
 
 /** @returns also what tells the steps in a new table which events they will lack */
 export function branchGraphOf(graph: Graph, { branch, cutoff, leavesOut }: WantedShadow) {
@@ -55,9 +55,10 @@ function stateOf(node: Node, table: StateTable): StepState {
 /** Changes the step, so that it releases no result that is left out. */
 function without(step: Step, { name, plan }: Node, leavesOut: WantedShadow['leavesOut']): Step {
   if (leavesOut === undefined || plan.hasState !== true) return step;
-  const release = step.release?.bind(step) ?? (({ item }) => passed(item));
-  step.release = (result, scope) =>
-    leavesOut({ step: name, id: result.item.id, key: result.item.key }) ? NOTHING : release(result, scope);
+  const release = step.release?.bind(step) ?? (({ item }, node) => node.next(item));
+  step.release = (result, node) => {
+    if (!leavesOut({ step: name, id: result.item.id, key: result.item.key })) release(result, node);
+  };
   return step;
 }
 
@@ -89,7 +90,11 @@ function gateBefore(table: StepFacts, { graph }: Branch, cutoff: Cutoff): Step {
     return !overlaps(lost, timeMs, timeMs);
   };
   return {
-    apply: (item) => (passes(item) ? passed(item) : NOTHING),
-    applyDrop: (drop) => (passes(drop.item) ? [drop] : NOTHING),
+    push(item, node) {
+      if (passes(item)) node.next(item);
+    },
+    drop({ item, fromMs }, node) {
+      if (passes(item)) node.drop(item, fromMs);
+    },
   };
 }

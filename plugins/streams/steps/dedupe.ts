@@ -5,7 +5,7 @@ import { asKey } from '../../../core/events/envelope/parts.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { DEDUPE_EFFECTS, DEDUPE_MOVES, Duplicates, identityOfEntry } from '../../operators/shared/duplicates.ts';
 import { contextOf, type Item } from '../item.ts';
-import { NAME_OPTION, NOTHING, passed, SPAN, type StepKind, userFunction, validated } from '../step.ts';
+import { NAME_OPTION, SPAN, type StepKind, userFunction, validated } from '../step.ts';
 import { checkStorable } from '../stored.ts';
 import { digestOf, Twins } from './twins.ts';
 
@@ -33,23 +33,23 @@ export const dedupe = {
         const checkPartition = partitionCheck(log, 'key and identity', 'duplicates pass');
         const warnAbsent = warnOnce(log);
         return {
-          apply(item, scope) {
+          push(item, node) {
             const own = identityOf === null ? [item.cause.source, item.id] : identityOf(item.value, contextOf(item));
             checkStorable(own ?? null, 'by');
             if (asKey(own) === null) {
               warnAbsent(
                 `by has returned nothing for event ${item.id}: such values pass without a check for duplicates`,
               );
-              return passed(item);
+              return node.next(item);
             }
             const identity = identityIn(item, own);
-            checkPartition(identity, scope.partition);
-            definition.record(scope.state);
+            checkPartition(identity, node.partition);
+            definition.record(node.state);
             const digest = twins === null ? undefined : digestOf(item);
-            if (!duplicates.add(identity, item.timeMs, scope, digest)) return NOTHING;
+            if (!duplicates.add(identity, item.timeMs, node, digest)) return;
             const isKnown = (id: string) =>
-              duplicates.has(identityIn(item, [item.cause.source, id]), item.timeMs, scope, digest);
-            return digest !== undefined && twins?.hasOne(item.id, isKnown) ? NOTHING : passed(item);
+              duplicates.has(identityIn(item, [item.cause.source, id]), item.timeMs, node, digest);
+            if (digest === undefined || !twins?.hasOne(item.id, isKnown)) node.next(item);
           },
         };
       },

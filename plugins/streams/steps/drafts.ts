@@ -8,7 +8,7 @@
 import type { RunningBatch } from '../../../core/events/operators/state-table.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { invariant } from '../../../core/kit/assert.ts';
-import { contextOf, type Item, type LentValue } from '../item.ts';
+import { contextOf, type Item, type LentValue, withOwnValue } from '../item.ts';
 import type { StepState } from '../step.ts';
 import { storable } from '../stored.ts';
 import type { ValueContext } from '../types.ts';
@@ -80,7 +80,7 @@ class Draft {
     this.#batch.notes.delete(before);
     this.#lent?.beforeChange(before);
     this.#lent = null;
-    this.#items.push({ ...item, value: copyOf(item.value) });
+    this.#items.push(withOwnValue(item));
     const returned = this.#add(before, item.value, contextOf(item));
     const total = this.#owned.take(returned);
     if (typeof total !== 'object' || total === null) return { total: storable(returned, 'the total'), lent: null };
@@ -122,7 +122,7 @@ class Draft {
     let total = owned.take(base.total);
     try {
       for (const item of this.#items.slice(base.count, count)) {
-        const own = { ...item, value: copyOf(item.value) };
+        const own = withOwnValue(item);
         if (total !== undefined) total = owned.take(this.#add(total, own.value, contextOf(own)));
       }
       return total;

@@ -4,8 +4,8 @@
  */
 
 import { fields, flag, optional } from 'threadkeeper/plugin';
-import { contextOf, hasOnlyBytes, type Item, withValue } from '../item.ts';
-import { type Drop, NOTHING, passDrop, passed, type Step, type StepKind, userFunction, validated } from '../step.ts';
+import { contextOf, hasOnlyBytes, withValue } from '../item.ts';
+import { passDrop, type Step, type StepKind, userFunction, validated } from '../step.ts';
 import { lowestRankAfter, type Origin } from './origin.ts';
 
 const OPTIONS = fields({ deletes: optional(flag(false)) });
@@ -20,17 +20,14 @@ export const filter = {
     const deletes = validated(OPTIONS, options).deletes ?? (DELETES_AFTER.includes(origin?.kind ?? '') || null);
     const fromMsOf = lowestRankAfter(origin);
     const step: Step = {
-      apply(item) {
-        if (accepts(item.value, contextOf(item))) return passed(item);
-        return deletes && item.key !== '' ? [dropOf(item, fromMsOf(item))] : NOTHING;
+      push(item, node) {
+        if (accepts(item.value, contextOf(item))) node.next(item);
+        // Bytes that nothing has decoded delete nothing, and the table has to recognize them (undecoded.ts).
+        else if (deletes && item.key !== '')
+          node.drop(hasOnlyBytes(item) ? item : withValue(item, null), fromMsOf(item));
       },
-      applyDrop: passDrop,
+      drop: passDrop,
     };
     return { isUndecided: deletes === null, deletes: deletes === true, create: () => step };
   },
 } satisfies StepKind;
-
-/** Bytes that nothing has decoded delete nothing, and the table has to recognize them (undecoded.ts). */
-function dropOf(item: Item, fromMs: number): Drop {
-  return { type: 'dropped', item: hasOnlyBytes(item) ? item : withValue(item, null), fromMs };
-}

@@ -30,10 +30,9 @@ import { OddAggregates } from '../notices/odd-aggregates.ts';
 import {
   type Drop,
   NAME_OPTION,
-  NOTHING,
-  type Output,
   type Step,
   type StepKind,
+  type StepNode,
   type StepScope,
   type StepSetup,
   type StepState,
@@ -105,7 +104,7 @@ class GroupedTable implements Step {
   readonly #setup: StepSetup;
   readonly #discarded: StepSetup['discarded'];
   readonly #rowsAheadMs: number | null;
-  readonly #refusalOf: BytesGuard;
+  readonly #failsAsBytes: BytesGuard;
   readonly #oddities: OddAggregates;
   readonly #definition: StateDefinition<{ aggregates: AggregateRules }>;
 
@@ -116,45 +115,40 @@ class GroupedTable implements Step {
     this.#setup = setup;
     this.#discarded = discarded;
     this.#rowsAheadMs = setup.rowsAheadMs ?? null;
-    this.#refusalOf = bytesGuard(setup);
+    this.#failsAsBytes = bytesGuard(setup);
     this.#oddities = new OddAggregates(groups.aggregates, context);
     const options = { aggregates: groups.aggregates };
     this.#definition = new StateDefinition({ options, effects: { aggregates: RULE_EFFECTS }, log: context.log });
   }
 
-  apply(item: Item, scope: StepScope): readonly Output[] {
-    const { state, nowMs } = scope;
-    if (item.key === '') return withoutKey(item, this.#discarded);
-    const refusal = this.#refusalOf(item);
-    if (refusal !== null) return refusal;
+  push(item: Item, node: StepNode): void {
+    const { state, nowMs } = node;
+    if (item.key === '') return node.refuse(withoutKey(item, this.#discarded));
+    if (this.#failsAsBytes(item, node)) return;
     this.#recordOptions(state);
     // The user's functions may change the item's time.
     const { timeMs } = item;
-    const times = new GroupTimes(scope, this.#rowsAheadMs);
+    const times = new GroupTimes(node, this.#rowsAheadMs);
     // A backlog gets no ticks. Each value forgets as much as it can add.
-    forgetDue(scope, times, 2);
+    forgetDue(node, times, 2);
     const [erased, changed] = [takeBackErased(state), this.#replaceRow(item, state, nowMs)];
-    for (const group of times.raise(timeMs, changed)) lookAgainTomorrow(scope, group);
-    const results = this.#emit(state, new Set([...erased, ...changed]), times);
-    times.store();
-    return results;
+    for (const group of times.raise(timeMs, changed)) lookAgainTomorrow(node, group);
+    this.#emit(node, new Set([...erased, ...changed]), times);
   }
 
-  applyDrop({ item }: Drop, scope: StepScope): readonly Output[] {
-    return this.apply(item, scope);
+  drop({ item }: Drop, node: StepNode): void {
+    this.push(item, node);
   }
 
-  takeDue(scope: StepScope): readonly Output[] {
-    const { state, tickAgain } = scope;
-    const times = new GroupTimes(scope, this.#rowsAheadMs);
-    const mayHaveMore = forgetDue(scope, times, DUE_MAX);
+  takeDue(node: StepNode): void {
+    const { state, tickAgain } = node;
+    const times = new GroupTimes(node, this.#rowsAheadMs);
+    const mayHaveMore = forgetDue(node, times, DUE_MAX);
     const touched = new Set(takeBackErased(state));
     if (mayHaveMore || hasErased(state)) tickAgain?.();
-    if (touched.size === 0) return NOTHING;
+    if (touched.size === 0) return;
     this.#recordOptions(state);
-    const results = this.#emit(state, touched, times);
-    times.store();
-    return results;
+    this.#emit(node, touched, times);
   }
 
   onRestart(state: StateStore): void {
@@ -196,12 +190,13 @@ class GroupedTable implements Step {
     return { rankMs, in: { group, member } };
   }
 
-  #emit(state: StateStore, groups: ReadonlySet<string>, times: GroupTimes): readonly Output[] {
-    if (groups.size === 0) return NOTHING;
-    const version = String(nextNumber(state));
-    return Array.from(groups, (key) =>
-      this.#groups.resultOf(state, { type: TYPE, key, timeMs: times.of(key), version }, this.#setup),
+  #emit(node: StepNode, groups: ReadonlySet<string>, times: GroupTimes): void {
+    const version = groups.size === 0 ? '' : String(nextNumber(node.state));
+    const results = Array.from(groups, (key) =>
+      this.#groups.resultOf(node.state, { type: TYPE, key, timeMs: times.of(key), version }, this.#setup),
     );
+    times.store();
+    for (const result of results) node.result(result);
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * The step `keep`. Its values become key records in the commit of the steps (core/events/state/kept-values.ts).
  *
- * The step does not store a value, but returns it as an output. So an event that is undone keeps nothing. A value that is not plain
+ * The step does not store a value, but passes it on as an output. So an event that is undone keeps nothing. A value that is not plain
  * JSON makes the step throw. One that is too large fails later and alone, with the dead letter that `toEvent` makes.
  */
 
@@ -23,13 +23,11 @@ import { isPartial } from '../partial.ts';
 import {
   type Drop,
   type LazyResult,
-  leaving,
   NAME_OPTION,
-  type Output,
   SPAN,
   type Step,
   type StepKind,
-  type StepScope,
+  type StepNode,
   type StepSetup,
   validated,
   withoutKey,
@@ -49,6 +47,12 @@ interface KeepParts {
   readonly times: KeyTable | null;
   readonly history: History | null;
   readonly earlier: EarlierResults | null;
+}
+
+interface Expiry {
+  readonly key: string;
+  readonly atMs: number;
+  readonly rankMs: number;
 }
 
 /** With a `ttlMs`, the step notes the times of the values, and deletes an expired one. */
@@ -102,35 +106,38 @@ function changesForMs({ parents: [parent] }: Pick<StepSetup, 'parents'>): number
 function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
   const { times, history, earlier } = parts;
   const { name, context, discarded } = setup;
-  const refusalOf = bytesGuard(setup);
+  const failsAsBytes = bytesGuard(setup);
   const place = `${context.pipeline}/${name}`;
-  const kept = (item: Item, change?: HistoryChange) =>
-    leaving({ event: item.cause, topic: null, kept: new KeptItem(table, item, place, change) });
-  const expiry = (key: string, timeMs: number, rankMs: number, change?: HistoryChange) =>
-    kept({ ...ownItem(context, 'expiry', { value: null, key, timeMs, id: `${key}@${timeMs}` }), rankMs }, change);
-  const apply = (item: Item, scope: StepScope): readonly Output[] => {
-    if (item.key === '') return withoutKey(item, discarded);
-    const refusal = refusalOf(item);
-    if (refusal !== null) return refusal;
-    times?.put(scope.state, item.key, null, item.timeMs);
+  // Every output needs an event. For a kept value, nothing reads it.
+  const { cause: event } = ownItem(context, 'kept', { value: null, key: '', timeMs: 0, id: name });
+  const expire = (node: StepNode, { key, atMs, rankMs }: Expiry, change?: HistoryChange): void => {
+    const item = ownItem(context, 'expiry', { value: null, key, timeMs: atMs, id: `${key}@${atMs}` }, rankMs);
+    node.leave({ event, topic: null, kept: new KeptItem(table, item, place, change) });
+  };
+  const push = (item: Item, node: StepNode): void => {
+    if (item.key === '') return node.refuse(withoutKey(item, discarded));
+    if (item.value === null && failsAsBytes(item, node)) return;
+    times?.put(node.state, item.key, null, item.timeMs);
     // `scan` has already checked a draft that it lends.
     const own = item.lent === undefined ? withValue(item, storable(item.value, 'the value')) : item;
-    earlier?.add(own, scope.state);
-    return kept(own, history?.add(item.key, spanOf(item), scope));
+    earlier?.add(own, node.state);
+    node.leave({
+      event,
+      topic: null,
+      kept: new KeptItem(table, own, place, history?.add(item.key, spanOf(item), node)),
+    });
   };
-  const applyDrop = ({ item, fromMs }: Drop, scope: StepScope): readonly Output[] => {
-    if (fromMs === -Infinity) return apply(item, scope);
-    const removal = new KeptItem(table, item, place, history?.add(item.key, spanOf(item), scope));
-    Object.assign(removal, { fromMs, earlier: earlier?.remove(item, scope) });
-    return leaving({ event: item.cause, topic: null, kept: removal });
+  const drop = ({ item, fromMs }: Drop, node: StepNode): void => {
+    if (fromMs === -Infinity) return push(item, node);
+    const removal = new KeptItem(table, item, place, history?.add(item.key, spanOf(item), node));
+    Object.assign(removal, { fromMs, earlier: earlier?.remove(item, node) });
+    node.leave({ event, topic: null, kept: removal });
   };
-  // Every output needs an event. For a kept value, nothing reads it.
-  const { cause: unread } = ownItem(context, 'kept', { value: null, key: '', timeMs: 0, id: name });
-  const applyLazy = (result: LazyResult, scope: StepScope): readonly Output[] => {
+  const pushLazy = (result: LazyResult, node: StepNode): void => {
     const { key, timeMs, window } = result;
-    times?.put(scope.state, key, null, timeMs);
-    const change = window === null ? undefined : history?.addEarly(key, window, scope);
-    return leaving({ event: unread, topic: null, kept: new KeptResult(table, result, place, change) });
+    times?.put(node.state, key, null, timeMs);
+    const change = window === null ? undefined : history?.addEarly(key, window, node);
+    node.leave({ event, topic: null, kept: new KeptResult(table, result, place, change) });
   };
   const ofTimes = times?.members('time of the kept value');
   return {
@@ -142,21 +149,19 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
         return { dueMs, pending: NOT_PENDING, spanMs: 0 };
       },
     }),
-    apply,
-    applyLazy,
-    applyDrop,
-    markPartial({ key, startMs, endMs }) {
+    push,
+    pushLazy,
+    drop,
+    markPartial({ key, startMs, endMs }, node) {
       const marks = { name: windowName(startMs, endMs), rankMs: endMs - 1 };
-      return expiry(key, endMs - 1, NO_RANK, { window: null, drops: [], marks });
+      expire(node, { key, atMs: endMs - 1, rankMs: NO_RANK }, { window: null, drops: [], marks });
     },
-    release: ({ item }, scope) => apply(item, scope),
-    takeDue(scope) {
-      const expired = times?.expire(scope) ?? [];
-      earlier?.settle(scope, expired);
-      return [
-        ...expired.flatMap(({ key, atMs }) => expiry(key, atMs, EXPIRY_RANK)),
-        ...(history?.expire(scope) ?? []).flatMap((one) => expiry(one.key, one.atMs, NO_RANK, one.history)),
-      ];
+    release: ({ item }, node) => push(item, node),
+    takeDue(node) {
+      const expired = times?.expire(node) ?? [];
+      earlier?.settle(node, expired);
+      for (const one of expired) expire(node, { ...one, rankMs: EXPIRY_RANK });
+      for (const one of history?.expire(node) ?? []) expire(node, { ...one, rankMs: NO_RANK }, one.history);
     },
   };
 }
@@ -191,7 +196,7 @@ class KeptItem implements KeptValue {
   }
 
   toEvent(): CloudEvent {
-    const item = this.#item.lent === undefined ? this.#item : { ...this.#item, value: copyOf(this.value) };
+    const item = this.#item.lent === undefined ? this.#item : this.#item.copy(copyOf(this.value));
     return lastingLetterOf(item, this.#place);
   }
 }

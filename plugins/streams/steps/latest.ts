@@ -10,9 +10,9 @@ import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { DUE_MAX, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { DELETION_MS } from '../../../core/events/state/kept-values.ts';
 import type { StoredRows } from '../../../core/hooks/backfill-access.ts';
-import { asOf, fromSide, withValue } from '../item.ts';
+import { asResultOf, fromSide } from '../item.ts';
 import type { Step, StepKind, StepScope, StepSetup } from '../step.ts';
-import { NAME_OPTION, NOTHING, passed, validated, withoutKey } from '../step.ts';
+import { NAME_OPTION, validated, withoutKey } from '../step.ts';
 import { type StoredValue, storedValue, valueIn } from '../stored.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION, VALUE } from './key-table.ts';
 
@@ -47,12 +47,12 @@ function latestStep(pairs: KeyTable, { discarded }: StepSetup): Step {
   const members = pairs.members('latest values');
   return {
     ...members,
-    apply(item, scope, side) {
+    push(item, node, side) {
       const { key, timeMs, rankMs, value } = item;
-      const { state, nowMs } = scope;
-      if (key === '') return withoutKey(item, discarded);
+      const { state, nowMs } = node;
+      if (key === '') return node.refuse(withoutKey(item, discarded));
       const before = (pairs.get(state, key, timeMs) ?? [null, null]) as Pair;
-      if (rankMs < (before[side]?.rankMs ?? rankMs)) return NOTHING;
+      if (rankMs < (before[side]?.rankMs ?? rankMs)) return;
       const own = { ...storedValue(value, 'the value'), rankMs };
       const [left = null, right = null] = before.with(side, own).map((one) => one && copyOf(valueIn(one)));
       const untilMs = left === null && right === null ? Math.floor(nowMs) + DELETION_MS : null;
@@ -60,14 +60,14 @@ function latestStep(pairs: KeyTable, { discarded }: StepSetup): Step {
       if (untilMs !== null) {
         state.put(DELETIONS.nameOf(untilMs, key), 0);
         // A backlog gets no ticks, so each deletion forgets more than it adds.
-        forgetDeleted(pairs, scope, 2);
+        forgetDeleted(pairs, node, 2);
       }
-      return passed(asOf(withValue(fromSide(item, side), { left, right }), newestMs));
+      node.next(asResultOf(fromSide(item, side), { left, right }, newestMs));
     },
     tidies: true,
-    takeDue(scope) {
-      if (forgetDeleted(pairs, scope, DUE_MAX)) scope.tickAgain?.();
-      return members.takeDue?.(scope) ?? NOTHING;
+    takeDue(node) {
+      if (forgetDeleted(pairs, node, DUE_MAX)) node.tickAgain?.();
+      members.takeDue?.(node);
     },
   };
 }

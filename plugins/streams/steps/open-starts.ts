@@ -18,15 +18,13 @@ export function withOpenStarts(step: Step, context: StepContext): Step {
   const sessions = new LongSessions(context);
   return {
     ...step,
-    apply(item, scope, side) {
-      const outputs = step.apply(item, scope, side);
-      sessions.look(scope);
-      return outputs;
+    push(item, node, side) {
+      step.push(item, node, side);
+      sessions.look(node);
     },
-    takeDue(scope) {
-      const outputs = step.takeDue?.(scope) ?? [];
-      sessions.look(scope);
-      return outputs;
+    takeDue(node) {
+      step.takeDue?.(node);
+      sessions.look(node);
     },
     outlook(state) {
       const [own, startMs] = [step.outlook?.(state) ?? null, STARTS.firstMs(state)];

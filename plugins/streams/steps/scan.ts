@@ -7,9 +7,9 @@
  */
 
 import { fields, partitionCheck } from 'threadkeeper/plugin';
-import { asOf, contextOf, withValue } from '../item.ts';
+import { asResultOf, contextOf } from '../item.ts';
 import { Seed } from '../seed.ts';
-import { NAME_OPTION, passed, type StepKind, userFunction, validated } from '../step.ts';
+import { NAME_OPTION, type StepKind, userFunction, validated } from '../step.ts';
 import { storable } from '../stored.ts';
 import { type Add, addToDraft } from './drafts.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
@@ -32,7 +32,8 @@ export const scan = {
         const order = new MixedOrder(context);
         return {
           ...totals.members('total'),
-          apply(item, { state, partition }) {
+          push(item, node) {
+            const { state, partition } = node;
             const { key, timeMs } = item;
             checkPartition(key, partition);
             const before = totals.get(state, key, timeMs);
@@ -41,8 +42,7 @@ export const scan = {
             const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
             const newestMs = totals.put(state, key, drafted === null ? storable(total, 'the total') : total, timeMs);
             if (newestMs > timeMs) order.onOlderValue();
-            const next = asOf(withValue(item, total), newestMs);
-            return passed(drafted?.lent ? { ...next, lent: drafted.lent } : next);
+            node.next(asResultOf(item, total, newestMs, drafted?.lent ?? undefined));
           },
         };
       },

@@ -1,37 +1,28 @@
 /** The steps without state, between `from` and `to`. */
 
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { contextOf, fromSide, type Item, ItemContext, keepsRecord, withKey, withValue } from '../item.ts';
-import {
-  type Output,
-  passDrop,
-  passed,
-  type Step,
-  type StepKind,
-  type StepPlan,
-  synchronous,
-  userFunction,
-} from '../step.ts';
+import { contextOf, fromSide, type Item, ItemContext, keepsRecord, withId, withKey, withValue } from '../item.ts';
+import { passDrop, type Step, type StepKind, type StepPlan, synchronous, userFunction } from '../step.ts';
 
 /** It also ends an endless generator. */
 const EXPANDED_MAX = 4000;
 
-export function stateless(apply: Step['apply']): StepPlan {
-  return { create: () => ({ apply }) };
+export function stateless(push: Step['push']): StepPlan {
+  return { create: () => ({ push }) };
 }
 
 /** A step that only changes or looks at a value. Its function does not get those that a filter has dropped. */
-function passingDrops(apply: Step['apply']): StepPlan {
-  return { create: () => ({ apply, applyDrop: passDrop }) };
+function passingDrops(push: Step['push']): StepPlan {
+  return { create: () => ({ push, drop: passDrop }) };
 }
 
 export const map = {
   keepsType: true,
   plan(given: unknown) {
     const change = userFunction(given, 'its argument');
-    return passingDrops((item) => {
+    return passingDrops((item, node) => {
       const value = change(item.value, contextOf(item));
-      return passed(keepsRecord(item, value) ? item : withValue(item, value));
+      node.next(keepsRecord(item, value) ? item : withValue(item, value));
     });
   },
 } satisfies StepKind;
@@ -40,9 +31,9 @@ export const tap = {
   keepsType: true,
   plan(given: unknown) {
     const look = userFunction(given, 'its argument');
-    return passingDrops((item) => {
+    return passingDrops((item, node) => {
       look(item.value, contextOf(item));
-      return passed(item);
+      node.next(item);
     });
   },
 } satisfies StepKind;
@@ -51,28 +42,29 @@ export const flatMap = {
   keepsType: true,
   plan(given: unknown) {
     const expand = userFunction(given, 'its argument');
-    return stateless((item) => {
+    return stateless((item, node) => {
       const context = new ItemContext(item);
-      return numbered(item, expand(item.value, context), 'what its function returns', context);
+      for (const one of numbered(item, expand(item.value, context), 'what its function returns', context))
+        node.next(one);
     });
   },
 } satisfies StepKind;
 
 /**
- * The outputs for several values from one item. Each is a copy, because the values may share objects.
+ * The items for several values from one item. Each is a copy, because the values may share objects.
  * @param context  of a function that may be a generator, and so still runs
  */
-export function numbered(item: Item, values: unknown, what: string, context?: ItemContext): readonly Output[] {
+export function numbered(item: Item, values: unknown, what: string, context?: ItemContext): readonly Item[] {
   if (typeof values !== 'object' || values === null || !(Symbol.iterator in values))
     throw new TypeError(`expected a list as ${what}, found ${values === null ? null : typeof values}`);
-  const outputs: Output[] = [];
+  const items: Item[] = [];
   for (const value of values as Iterable<unknown>) {
-    if (outputs.length >= EXPANDED_MAX) throw new RangeError(`more than ${EXPANDED_MAX} values from one`);
+    if (items.length >= EXPANDED_MAX) throw new RangeError(`more than ${EXPANDED_MAX} values from one`);
     context?.settle();
-    const id = `${item.id}#${outputs.length + 1}`;
-    outputs.push({ type: 'next', item: { ...withValue(item, copyOf(synchronous(value))), id } });
+    const id = `${item.id}#${items.length + 1}`;
+    items.push(withId(withValue(item, copyOf(synchronous(value))), id));
   }
-  return outputs;
+  return items;
 }
 
 export const keyBy = {
@@ -80,7 +72,7 @@ export const keyBy = {
   keepsType: true,
   plan(given: unknown) {
     const keyOf = userFunction(given, 'its argument');
-    return stateless((item) => passed(withKey(item, keyIn(keyOf(item.value, contextOf(item)), 'the key'))));
+    return stateless((item, node) => node.next(withKey(item, keyIn(keyOf(item.value, contextOf(item)), 'the key'))));
   },
 } satisfies StepKind;
 
@@ -93,5 +85,5 @@ export function keyIn(given: unknown, what: string): string {
 
 export const merge = {
   keepsType: true,
-  plan: () => stateless((item, _, side) => passed(fromSide(item, side))),
+  plan: () => stateless((item, node, side) => node.next(fromSide(item, side))),
 } satisfies StepKind;

@@ -3,7 +3,7 @@
  * step's time has come.
  */
 
-import type { StateStore, TickScope } from 'threadkeeper/plugin';
+import type { StateStore } from 'threadkeeper/plugin';
 import { CLOCK_ENTRY, resetClock, rewindPinnedClock } from '../../../core/events/operators/event-clock.ts';
 import type { StepScope } from '../step.ts';
 import { forgetFormerTimes, type StoredTime } from './former-times.ts';
@@ -19,12 +19,7 @@ export function restartTime(state: StateStore): void {
 }
 
 /** Lets the pinned clock move to the step's time. */
-export function advanced(scope: StepScope): StepScope {
+export function advanced<Scope extends StepScope>(scope: Scope): Scope {
   scope.state.limits.advancedMs = scope.watermarkMs;
   return scope;
-}
-
-/** The same for a tick. The definition's clock has already counted the idle time. */
-export function advancedTick(scope: StepScope): TickScope {
-  return { ...advanced(scope), runningMs: 0 };
 }

@@ -6,26 +6,27 @@
 import { warnOnce } from 'threadkeeper/plugin';
 import { hasOnlyBytes, type Item } from '../item.ts';
 import { letterOf } from '../letters.ts';
-import { leaving, type Output, type StepSetup } from '../step.ts';
+import type { StepNode, StepSetup } from '../step.ts';
 
 export const UNDECODED = 'its value is bytes that nothing decodes. Give its topic an entry in schemas';
 
-/** @returns the outputs that take the place of the item's deletion. Null for any other item */
-export type BytesGuard = (item: Item, side?: number) => readonly Output[] | null;
+/** @returns whether a failure has taken the place of the item's deletion */
+export type BytesGuard = (item: Item, node: StepNode, side?: number) => boolean;
 
 export function bytesGuard({ name, context }: StepSetup): BytesGuard {
   const warn = warnOnce(context.log);
-  return (item, side = 0) => {
-    if (item.value !== null || item.cause.data_base64 === undefined) return null;
+  return (item, node, side = 0) => {
+    if (item.value !== null || item.cause.data_base64 === undefined) return false;
     if (hasOnlyBytes(item)) {
       const error = new TypeError(`step ${name}: ${UNDECODED}, and reprocess. For now, it deletes nothing`);
       const event = letterOf({ type: 'result', item, side }, `${context.pipeline}/${name}`);
-      return leaving({ event, topic: null, failure: { error } });
+      node.leave({ event, topic: null, failure: { error } });
+      return true;
     }
     // The function may have decoded the bytes itself, or mean any event as a deletion.
     warn(
       `a function has returned null for event ${item.id}, which has only bytes, so its key is deleted. If those are a value, give their topic an entry in schemas`,
     );
-    return null;
+    return false;
   };
 }

@@ -12,8 +12,8 @@ import type { WaitAlone } from '../../../core/events/operators/key-holder.ts';
 import type { BatchCache, Cached, CacheKind, StateStore } from '../../../core/events/operators/state-store.ts';
 import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import type { TimedEntry } from '../../../core/events/operators/time-index.ts';
-import { type Item, inheritedBy } from '../item.ts';
-import { NOTHING, type Output, type Result, type StepScope, type StepSetup, type StepState } from '../step.ts';
+import { type Item, inheritedBy, itemWith } from '../item.ts';
+import type { Result, StepNode, StepScope, StepSetup, StepState } from '../step.ts';
 import { storedValue, valueIn } from '../stored.ts';
 import { HeldKeys, WAITING_VALUES } from './held-keys.ts';
 import { firstValueOf, type GroupHead, headAfter, isGroupHead, putCursor, putInGroups } from './value-groups.ts';
@@ -87,16 +87,14 @@ export class WaitingValues {
   }
 
   /** Takes the next value, if it is due. */
-  take(scope: StepScope): readonly Output[] {
-    const { state } = scope;
-    if (this.dueMs(state) > Math.round(scope.watermarkMs)) return NOTHING;
+  take(node: StepNode): void {
+    const { state } = node;
+    if (this.dueMs(state) > Math.round(node.watermarkMs)) return;
     const value = this.#takeFirst(state);
     this.#tried.add(state);
     if (isGroupHead(value)) this.#queueIn(state).follow(value);
-    if (!this.heldIn(state)?.has(value.item.key))
-      return [{ type: 'result', item: value.item, waitAlone: (error) => this.#keep(value, error, scope) }];
-    this.#queueIn(state).store(value);
-    return NOTHING;
+    if (this.heldIn(state)?.has(value.item.key)) this.#queueIn(state).store(value);
+    else node.result({ type: 'result', item: value.item, waitAlone: (error) => this.#keep(value, error, node) });
   }
 
   #takeFirst(state: StepState): WaitingValue {
@@ -137,7 +135,7 @@ function storableItem(given: Item): Item {
   const { key, timeText, id } = given;
   const timeMs = Math.round(given.timeMs);
   const rankMs = given.rankMs === given.timeMs ? timeMs : given.rankMs;
-  return { value, key, timeMs, timeText, rankMs, id, cause: inheritedBy(given), isOriginal: true };
+  return itemWith({ value, key, timeMs, timeText, rankMs, id, cause: inheritedBy(given) });
 }
 
 /**

@@ -7,7 +7,7 @@ import { numberOfText, textOfNumber } from '../../../../plugins/streams/aggregat
 import { callsOf } from '../../../../plugins/streams/builder.ts';
 import type { Stream } from '../../../../plugins/streams/index.ts';
 import { ownItem } from '../../../../plugins/streams/item.ts';
-import type { Step, StepSetup } from '../../../../plugins/streams/step.ts';
+import type { Step, StepNode, StepSetup } from '../../../../plugins/streams/step.ts';
 import { partOfState } from '../../../../plugins/streams/step-state.ts';
 import { Prng } from '../../../simulation/prng.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -77,9 +77,9 @@ function costIn(size: number, { build, keyOf }: Costed) {
   const state = partOfState(table, 'step\0');
   for (let at = 0; at <= size; at += 1) {
     if (at === size) table.counted = { changed: new Set(), reads: 0 };
-    const scope = { state, partition: 0, nowMs: 0, watermarkMs: at };
-    step.apply(ownItem(CONTEXT, 'value', { value: at, key: keyOf(at, size), timeMs: at, id: `${at}` }), scope, 0);
-    while ((step.outlook?.(state)?.dueMs ?? Infinity) <= at) step.takeDue?.(scope);
+    const node: StepNode = unchecked({ state, partition: 0, nowMs: 0, watermarkMs: at, runningMs: 0, result() {} });
+    step.push(ownItem(CONTEXT, 'value', { value: at, key: keyOf(at, size), timeMs: at, id: `${at}` }), node, 0);
+    while ((step.outlook?.(state)?.dueMs ?? Infinity) <= at) step.takeDue?.(node);
   }
   assert.ok(table.size > size, 'the group is stored piece by piece');
   return { changed: table.counted?.changed.size, reads: table.counted?.reads };

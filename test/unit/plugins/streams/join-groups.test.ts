@@ -13,7 +13,7 @@ import type { StepState } from '../../../../plugins/streams/step.ts';
 import { partOfState, StepStates } from '../../../../plugins/streams/step-state.ts';
 import { GroupedValues, splitGroup } from '../../../../plugins/streams/steps/join-groups/grouped-values.ts';
 import { KeyIndex } from '../../../../plugins/streams/steps/join-groups/key-index.ts';
-import { advanced, advancedTick, PINNED_TIME } from '../../../../plugins/streams/steps/step-time.ts';
+import { advanced, PINNED_TIME } from '../../../../plugins/streams/steps/step-time.ts';
 import { Prng } from '../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -72,7 +72,9 @@ class Join {
     for (let dueMs = this.#dueMs(); dueMs <= untilMs; dueMs = this.#dueMs()) {
       const watermarkMs = how === 'stepwise' ? dueMs : untilMs;
       texts.push(
-        ...this.#joining.tick(advancedTick({ state: this.#state, partition: 0, nowMs: 0, watermarkMs })).map(textOf),
+        ...this.#joining
+          .tick(advanced({ state: this.#state, partition: 0, nowMs: 0, watermarkMs, runningMs: 0 }))
+          .map(textOf),
       );
     }
     return texts;

@@ -1,0 +1,313 @@
+/**
+ * One step in one partition, linked to those that get its values. Values go depth first.
+ *
+ * What a throw undoes depends on where the value has come from:
+ * - The event's own value, and what steps such as `map` and `scan` make of it: the error leaves the steps, and the whole event is undone.
+ * - A *result*, which a step releases from its state, such as a closed window: it fails alone, and the event continues (`#runResult`).
+ *   With `park` or `stop`, the engine then fails the whole event.
+ */
+
+import { isError, type OperatorOutput, type UnavailableError } from 'threadkeeper/plugin';
+import { StateFullError } from '../../core/events/operators/state-table.ts';
+import type { StepCounts } from '../../core/events/operators/step-counts.ts';
+import { DefinitionStepError } from '../../core/hooks/step-error.ts';
+import { InvariantViolation, invariant } from '../../core/kit/assert.ts';
+import type { AtHand } from './at-hand.ts';
+import type { Node } from './graph.ts';
+import { type Item, isTimeFilled, withId, withOwnValue, withTime } from './item.ts';
+import { KEEPS_KEYS } from './keeping.ts';
+import { letterOf } from './letters.ts';
+import { lackIn, markedIfLacking, mixesValues, noteLack } from './partial.ts';
+import type { PlacedStep } from './placed-steps.ts';
+import {
+  type LackingWindow,
+  type LazyResult,
+  partlyLate,
+  type Refused,
+  type Result,
+  type Step,
+  type StepNode,
+  type StepState,
+} from './step.ts';
+import { putWaiting, WAITING } from './steps/waiting.ts';
+
+export function inStep<Value>(name: string, call: () => Value): Value {
+  try {
+    return call();
+  } catch (cause) {
+    throw errorIn(name, cause);
+  }
+}
+
+/** Errors of the engine stay as they are, because it acts on their class. So does that of a later step. */
+export function errorIn(name: string, cause: unknown): unknown {
+  if (cause instanceof StateFullError || cause instanceof InvariantViolation) return cause;
+  if (cause instanceof DefinitionStepError) return cause;
+  const error = new DefinitionStepError(name, cause);
+  const { unavailable, retryAfterMs } = (cause ?? {}) as Partial<UnavailableError>;
+  // A result waits for such a step (waiting-results.ts).
+  const outage = unavailable === true && { unavailable, retryAfterMs };
+  return Object.assign(error, isError(cause) && { stack: cause.stack }, outage);
+}
+
+export class LinkedStep implements StepNode {
+  readonly node: Node;
+  readonly step: Step;
+  readonly state: StepState;
+  readonly hasState: boolean;
+  /** The steps that get its values, and at which of their inputs. */
+  readonly consumers: { readonly to: LinkedStep; readonly side: number }[] = [];
+  /** The steps with state before it, and how far it stays behind their earliest result. */
+  readonly upstream: { readonly from: LinkedStep; readonly lagMs: number }[] = [];
+
+  partition = 0;
+  nowMs = 0;
+  watermarkMs = -Infinity;
+  earlierMs = -Infinity;
+  /** The stream's clock counts the idle time. */
+  readonly runningMs = 0;
+  /** Otherwise `Run` sees for itself what is left. */
+  isTidying = false;
+  readonly tickAgain = (): void => {
+    if (this.isTidying) this.#atHand.scope.tickAgain?.();
+  };
+
+  /** From its outlook, as `Run` has last read that. */
+  dueMs = Infinity;
+  pendingMs = Infinity;
+  /** The earliest time that the steps before it may still emit: now, and before this event or tick. */
+  limitMs = Infinity;
+  firstLimitMs = Infinity;
+  /** Counts its results, refusals and outputs. */
+  given = 0;
+
+  readonly #atHand: AtHand;
+  readonly #counts: StepCounts;
+  readonly #canSkipQueue: boolean;
+  /** The input of the value at hand. */
+  #side = 0;
+  #hasRefused = false;
+
+  constructor({ node, step, stateAt, upstream, isOnlyWay }: PlacedStep, state: StepState, atHand: AtHand) {
+    this.node = node;
+    this.step = step;
+    this.state = state;
+    this.hasState = stateAt >= 0;
+    this.#atHand = atHand;
+    this.#counts = atHand.counts;
+    this.#canSkipQueue = step.pushDue !== undefined && isOnlyWay && upstream.length === 0;
+  }
+
+  /** Gives an item to the step. */
+  push(item: Item, side: number): void {
+    const { node } = this;
+    if (item.lent !== undefined) invariant(node.kind === 'keep', 'E549: only keep gets a draft');
+    this.#counts.onIn(node.at);
+    this.enter(side);
+    const { watermarkMs } = this;
+    if (this.hasState && item.origin.isPartial && mixesValues(node, side)) noteLack(this.state, item.timeMs);
+    if (this.#canSkipQueue && side === 0 && this.#skipsQueue(item)) return;
+    this.#hasRefused = false;
+    // `inStep` would cost each step of each value a closure.
+    try {
+      this.step.push(item, this, side);
+    } catch (cause) {
+      throw errorIn(node.name, cause);
+    }
+    if (item.timeMs < watermarkMs) this.#onBehind(item, side);
+  }
+
+  /** Sets the step's scope. Earlier steps that still have values may hold its time back. */
+  enter(side: number): void {
+    const atHand = this.#atHand;
+    this.#side = side;
+    this.partition = atHand.scope.partition;
+    this.nowMs = atHand.scope.nowMs;
+    if (!this.hasState) return;
+    this.watermarkMs = Math.min(atHand.watermarkMs, this.limitMs);
+    this.earlierMs = Math.min(atHand.watermarkMs, atHand.firstWatermarkMs, this.firstLimitMs);
+  }
+
+  /**
+   * A value that its step would only queue, for `Run` to take it at once, goes straight on, with the same effect (E719). That needs that
+   * nothing else is due, and that its event does nothing else in between. @returns false if it has done nothing
+   */
+  #skipsQueue(item: Item): boolean {
+    const atHand = this.#atHand;
+    if (item.timeMs < atHand.watermarkMs || item.timeMs > atHand.clockMs || atHand.firstDueMs() <= atHand.clockMs)
+      return false;
+    let result: Result | null;
+    try {
+      result = this.step.pushDue?.(item, this) ?? null;
+    } catch (cause) {
+      throw errorIn(this.node.name, cause);
+    }
+    if (result === null) return false;
+    atHand.watermarkMs = item.timeMs;
+    this.#runResult(result);
+    return true;
+  }
+
+  /** The step's state cannot tell what such a value has missed. So if it may spoil a table, it is a dead letter. */
+  #onBehind(item: Item, side: number): void {
+    const { isKeptLater, plan } = this.node;
+    if (!this.#hasRefused && isKeptLater && plan.orderedSides?.includes(side)) this.refusePartly(item);
+  }
+
+  // What the step calls
+
+  /** A function may change its value in place, so each branch gets its own. */
+  next(own: Item): void {
+    const { consumers } = this;
+    const item = this.hasState ? this.#marked(own) : own;
+    this.#counts.onOut(this.node.at);
+    for (let at = 0, last = consumers.length - 1; at <= last; at += 1) {
+      const { to, side } = consumers[at] as (typeof consumers)[number];
+      to.push(at === last || item.lent !== undefined ? item : withOwnValue(item), side);
+    }
+  }
+
+  /** The item as the later steps get it. After a backfill, the count in its id may repeat an earlier one. */
+  #marked(own: Item): Item {
+    const { round } = this.state;
+    const item = round === undefined ? own : withId(own, `${own.id}~b${round}`);
+    const untilMs = lackIn(this.state);
+    return untilMs === undefined ? item : markedIfLacking(this.node, item, untilMs);
+  }
+
+  drop(item: Item, fromMs: number): void {
+    for (const { to, side } of this.consumers) to.#takeDrop(item, fromMs, side);
+  }
+
+  /** Only a step with results counts it, because no function gets it. */
+  #takeDrop(item: Item, fromMs: number, side: number): void {
+    const { step, node, given } = this;
+    if (step.drop === undefined) return;
+    this.enter(side);
+    inStep(node.name, () => step.drop?.({ item, fromMs }, this, side));
+    if (this.given > given) this.#counts.onIn(node.at);
+  }
+
+  /** It goes to each table that has the window's results under their own key. */
+  markLacking(window: LackingWindow): void {
+    for (const { to } of this.consumers) {
+      if (to.step.markPartial !== undefined) to.step.markPartial(window, to);
+      else if (KEEPS_KEYS.includes(to.node.kind)) to.markLacking(window);
+    }
+  }
+
+  leave(output: OperatorOutput): void {
+    this.given += 1;
+    this.#atHand.add(output);
+    if (output.discard === undefined && output.failure === undefined) this.#counts.onOut(this.node.at);
+  }
+
+  /** A value whose time was filled in is never late: it gets the step's time (E598). So does a pair that it has completed. */
+  refuse(refused: Refused): void {
+    const [atHand, side] = [this.#atHand, this.#side];
+    const { item, openMs = -Infinity } = refused;
+    const isFilled = isTimeFilled(item) || (atHand.hasFilledTime && !atHand.isInResult);
+    this.given += 1;
+    if (isFilled && !refused.isPartly && openMs > item.timeMs) {
+      this.enter(side);
+      this.step.push(withTime(item, openMs), this, side);
+    } else if (!isFilled || !refused.isPartly) atHand.setAside(this.node, refused, side);
+    this.#hasRefused = true;
+  }
+
+  /** With a topic for discards, it is none, because it has counted. */
+  refusePartly(item: Item): void {
+    if (this.#atHand.discarded === undefined) this.refuse(partlyLate(item));
+  }
+
+  result(result: Result | LazyResult): void {
+    this.given += 1;
+    if (result.type === 'lazy') this.#runResult(lackIn(this.state) === undefined ? result : result.build());
+    else if (result.canWait && this.#hasBacklog()) putWaiting(this.state, result.item);
+    else this.#runResult(result);
+  }
+
+  /** If the event or tick is full or out of time, a result joins its step's backlog. So does each later one, to keep their order. */
+  #hasBacklog(): boolean {
+    return this.#atHand.takesNoResult() || WAITING.firstMs(this.state) < Infinity;
+  }
+
+  // Results
+
+  /**
+   * Sends a result through the later steps, inside a savepoint of its own. That begins after the step has taken the result from its
+   * state. So if a later step throws, the undo takes back only what the result has caused, and the result does not come again.
+   */
+  #runResult(result: Result | LazyResult): void {
+    const atHand = this.#atHand;
+    const { scope, outputs, isInResult } = atHand;
+    const { length } = outputs;
+    const counted = this.#counts.savepoint();
+    const savepoint = scope.state.savepoint?.();
+    atHand.isInResult = true;
+    try {
+      if (result.type === 'lazy') this.#keepLazy(result);
+      else {
+        this.#releaseCopy(result);
+        atHand.checkChanges();
+        scope.checkResult?.(`step ${this.node.name}`, result.item.key, outputs.slice(length));
+      }
+    } catch (error) {
+      if (savepoint === undefined || error instanceof InvariantViolation) throw error;
+      scope.state.undoTo?.(savepoint);
+      this.#counts.undoTo(counted);
+      outputs.length = length;
+      this.#reportFailed(result.type === 'lazy' ? result.build() : result, error);
+    }
+    atHand.isInResult = isInResult;
+    atHand.hasResults = true;
+  }
+
+  /** Later steps get a copy, so that a dead letter has the result as it was. */
+  #releaseCopy(result: Result): void {
+    const { aroundResult } = this.#atHand;
+    const own = { ...result, item: withOwnValue(result.item) };
+    if (aroundResult === undefined) return this.release(own);
+    // A retry recognizes the result by this name.
+    const { key, timeMs, id } = own.item;
+    aroundResult(`${this.node.name} ${timeMs} ${id} ${key}`, () => this.release(own));
+  }
+
+  /** Sends a result of this step on. A redrive enters here too. */
+  release(result: Result): void {
+    if (this.step.release === undefined) return this.next(result.item);
+    this.enter(0);
+    try {
+      this.step.release(result, this);
+    } catch (cause) {
+      throw errorIn(this.node.name, cause);
+    }
+  }
+
+  /** A lazy result goes only to `keep`, which builds its value later, if at all (E726). No function of the user runs here. */
+  #keepLazy(result: LazyResult): void {
+    this.#counts.onOut(this.node.at);
+    for (const { to } of this.consumers) {
+      invariant(to.step.pushLazy !== undefined, 'E726: only keep gets a lazy result');
+      this.#counts.onIn(to.node.at);
+      to.enter(0);
+      try {
+        to.step.pushLazy(result, to);
+      } catch (cause) {
+        throw errorIn(to.node.name, cause);
+      }
+    }
+  }
+
+  /**
+   * The result becomes an output with a `failure`, which its batch gives up. The exception is a value of `lookup` or `process` whose
+   * target is unavailable: that may wait in the state, and holds up only its key.
+   */
+  #reportFailed(result: Result, error: unknown): void {
+    const { node } = this;
+    // It cannot wait if a later step changes the key: other values with the new key would overtake it.
+    if (!node.isRekeyedLater && result.waitAlone?.(error) === true) return;
+    const event = letterOf(result, `${this.#atHand.pipeline}/${node.name}`);
+    this.#atHand.outputs.push({ event, topic: null, failure: { error } });
+  }
+}
