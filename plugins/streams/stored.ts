@@ -18,6 +18,8 @@ const DEPTH_MAX = 200;
 
 /** A copy for the state. @throws TypeError if the step would get another value after a restart */
 export function storable<Value>(value: Value, what: string): Value {
+  // Most totals and parts are one of these.
+  if (typeof value === 'string' || Number.isFinite(value)) return value;
   checkStorable(value, what);
   return copyOf(value);
 }
