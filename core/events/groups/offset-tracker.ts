@@ -74,21 +74,33 @@ export class OffsetTracker {
 
   /** Records that the event at `offset` is next. @returns false if it was settled before a restart: do not deliver it */
   deliver(offset: number): boolean {
-    if (offset < this.#position)
-      throw new InvariantViolation('E15: deliveries of a partition ascend', { offset, position: this.#position });
-    const isSettled = this.#ahead.length > 0 && this.#wasSettled(offset);
-    this.#position = offset + 1;
-    const { size } = this.#runs;
-    if (isSettled) return false;
-    let run = size === 0 ? undefined : this.#runs.peek(size - 1);
-    if (run === undefined || run.count === RUN_MAX || run.first + run.count !== offset) {
-      run = { first: offset, count: 0, unsettled: 0 };
-      this.#runs.push(run);
+    if (offset < this.#position || this.#ahead.length === 0 || !this.#wasSettled(offset)) {
+      this.deliverRange(offset, 1);
+      return true;
     }
-    run.count += 1;
-    run.unsettled |= bitOf(run, offset);
-    this.#unsettledCount += 1;
-    return true;
+    this.#position = offset + 1;
+    return false;
+  }
+
+  /** Records that these events are next. None of them may be settled ahead. */
+  deliverRange(first: number, count: number): void {
+    if (first < this.#position)
+      throw new InvariantViolation('E15: deliveries of a partition ascend', {
+        offset: first,
+        position: this.#position,
+      });
+    const { size } = this.#runs;
+    let run = size === 0 ? undefined : this.#runs.peek(size - 1);
+    this.#position = first + count;
+    this.#unsettledCount += count;
+    for (let offset = first; offset < this.#position; offset += 1) {
+      if (run === undefined || run.count === RUN_MAX || run.first + run.count !== offset) {
+        run = { first: offset, count: 0, unsettled: 0 };
+        this.#runs.push(run);
+      }
+      run.unsettled |= 1 << run.count;
+      run.count += 1;
+    }
   }
 
   /** Skips to `next`: there are no events before it. */
@@ -99,7 +111,16 @@ export class OffsetTracker {
 
   isOut(offset: number): boolean {
     const run = this.#find(offset);
-    return run !== undefined && (run.unsettled & bitOf(run, offset)) !== 0;
+    return run !== undefined && (run.unsettled & (1 << (offset - run.first))) !== 0;
+  }
+
+  areOut(offsets: readonly number[]): boolean {
+    let run: Run | undefined;
+    for (const offset of offsets) {
+      if (run === undefined || offset < run.first || offset >= run.first + run.count) run = this.#find(offset);
+      if (run === undefined || (run.unsettled & (1 << (offset - run.first))) === 0) return false;
+    }
+    return true;
   }
 
   /** What could be committed if these offsets were settled too. Changes nothing. */
@@ -125,12 +146,18 @@ export class OffsetTracker {
 
   #bitsOf(offsets: readonly number[]): ReadonlyMap<Run, number> {
     const byRun = new Map<Run, number>();
-    for (let at = 0; at < offsets.length; at += 1) {
+    for (let at = 0; at < offsets.length;) {
       const run = this.#find(offsets[at] as number);
-      if (run === undefined) continue;
-      let bits = (byRun.get(run) ?? 0) | bitOf(run, offsets[at] as number);
-      while (at + 1 < offsets.length && has(run, offsets[at + 1] as number))
-        bits |= bitOf(run, offsets[++at] as number);
+      if (run === undefined) {
+        at += 1;
+        continue;
+      }
+      let bits = byRun.get(run) ?? 0;
+      for (; at < offsets.length; at += 1) {
+        const index = (offsets[at] as number) - run.first;
+        if (index < 0 || index >= run.count) break;
+        bits |= 1 << index;
+      }
       byRun.set(run, bits);
     }
     return byRun;
@@ -145,10 +172,13 @@ export class OffsetTracker {
 
   /** Ignores offsets that are not in progress: they were settled before, or belong to another member now. */
   settle(offsets: readonly number[]): void {
+    let run: Run | undefined;
     for (const offset of offsets) {
-      const run = this.#find(offset);
-      if (run === undefined || (run.unsettled & bitOf(run, offset)) === 0) continue;
-      run.unsettled ^= bitOf(run, offset);
+      if (run === undefined || offset < run.first || offset >= run.first + run.count) run = this.#find(offset);
+      if (run === undefined) continue;
+      const bit = 1 << (offset - run.first);
+      if ((run.unsettled & bit) === 0) continue;
+      run.unsettled ^= bit;
       this.#unsettledCount -= 1;
       if (run.unsettled === 0) this.#emptied += 1;
     }
@@ -186,10 +216,6 @@ export class OffsetTracker {
 
 function has({ first, count }: Run, offset: number): boolean {
   return offset >= first && offset < first + count;
-}
-
-function bitOf({ first }: Run, offset: number): number {
-  return 1 << (offset - first);
 }
 
 export function isSettled(position: GroupPosition, offset: number): boolean {

@@ -3,7 +3,7 @@
 import type { Delivery } from '../contracts.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { Cause } from './cause.ts';
-import { eventIn, jsonValueIn, patternOf, type RecordOrigin } from './event-reader.ts';
+import { eventIn, jsonValueIn, type RecordOrigin } from './event-reader.ts';
 import type { HeaderPattern } from './header-pattern.ts';
 import { RANGE_KEYS } from './known-keys.ts';
 import type { RangeCursor } from './range-cursor.ts';
@@ -12,6 +12,13 @@ import type { RecordView } from './record-view.ts';
 /** Where a record is stored. */
 export interface StoredPlace extends RecordOrigin {
   readonly topicId: string | undefined;
+}
+
+/** What a record's headers have shown. Many records can share it. */
+export interface MatchedHeaders {
+  /** Null if none matches. */
+  readonly pattern: HeaderPattern | null;
+  readonly isTimeFilled: boolean;
 }
 
 const NO_CAUSE = null as unknown as Cause;
@@ -31,21 +38,26 @@ export abstract class RecordCursor implements RangeCursor {
   abstract next(): boolean;
   abstract delivery(): Delivery;
 
-  protected moveTo(record: RecordView, place: StoredPlace): void {
+  /** @param timeMs  NaN if its headers have no valid time */
+  protected moveTo(
+    record: RecordView,
+    place: StoredPlace,
+    { pattern, isTimeFilled }: MatchedHeaders,
+    timeMs: number,
+  ): void {
     this.writtenMs = record.timeMs;
     this.topic = place.topic;
     this.topicId = place.topicId;
     this.partition = place.partition;
     this.offset = record.offset;
     this.isPlain = false;
-    const pattern = patternOf(record);
-    if (pattern === null || !pattern.isPlain) return;
-    const { body, keyEnd, keySize } = record;
-    this.timeMs = pattern.matchedTimeMs(body.bytes);
+    if (pattern === null || !pattern.isPlain || Number.isNaN(timeMs)) return;
     this.value = jsonValueIn(record);
-    if (this.value === undefined || Number.isNaN(this.timeMs)) return;
+    if (this.value === undefined) return;
+    const { body, keyEnd, keySize } = record;
+    this.timeMs = timeMs;
     this.key = keySize < 0 ? '' : RANGE_KEYS.at(body.bytes, keyEnd - keySize, keyEnd);
-    this.cause = new RecordCause(record, place, pattern, pattern.hasMatchedFilledTime(body.known.words));
+    this.cause = new RecordCause(record, place, pattern, isTimeFilled);
     this.isPlain = true;
   }
 }

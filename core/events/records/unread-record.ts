@@ -7,7 +7,8 @@
 
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { keyText } from '../envelope/kafka-binding.ts';
-import { eventIn, eventMsIn, type RecordOrigin } from './event-reader.ts';
+import { eventIn, patternOf, type RecordOrigin } from './event-reader.ts';
+import type { HeaderPattern } from './header-pattern.ts';
 import { type BatchBody, type RecordView, recordAt } from './record-view.ts';
 
 /** A spread of it has no event. */
@@ -15,20 +16,34 @@ export class UnreadRecord {
   readonly offset: number;
   /** The timestamp of its record. */
   readonly timeMs: number;
-  /** The `time` of its event, once `readTime` has found that. */
+  // What `readHeaders` has found.
+  /** The `time` of its event. */
   eventMs = Number.NaN;
+  pattern: HeaderPattern | null = null;
+  isTimeFilled = false;
   readonly bytes: number;
+  readonly place: RecordOrigin;
+  // As in its `RecordView`.
   readonly body: BatchBody;
   readonly begin: number;
-  readonly place: RecordOrigin;
+  readonly end: number;
+  readonly keyEnd: number;
+  readonly keySize: number;
+  readonly valueEnd: number;
+  readonly valueSize: number;
 
-  constructor({ offset, timeMs, body, begin, end }: RecordView, place: RecordOrigin) {
-    this.offset = offset;
-    this.timeMs = timeMs;
-    this.bytes = end - begin;
-    this.body = body;
-    this.begin = begin;
+  constructor(record: RecordView, place: RecordOrigin) {
+    this.offset = record.offset;
+    this.timeMs = record.timeMs;
+    this.bytes = record.end - record.begin;
     this.place = place;
+    this.body = record.body;
+    this.begin = record.begin;
+    this.end = record.end;
+    this.keyEnd = record.keyEnd;
+    this.keySize = record.keySize;
+    this.valueEnd = record.valueEnd;
+    this.valueSize = record.valueSize;
   }
 
   /** It is decoded again each time. */
@@ -43,12 +58,16 @@ export class UnreadRecord {
 
   /** A record without a value may still have the data `null`. */
   get hasData(): boolean {
-    return recordAt(this.body, this.begin).valueSize >= 0 || this.event.data !== undefined;
+    return this.valueSize >= 0 || this.event.data !== undefined;
   }
 
   /** @returns false if it has to be decoded: it may not be ordinary (E641), or only its event can tell its time */
-  readTime(): boolean {
-    this.eventMs = eventMsIn(recordAt(this.body, this.begin));
+  readHeaders(): boolean {
+    const pattern = patternOf(this);
+    if (pattern === null || !pattern.isOrdinary) return false;
+    this.pattern = pattern;
+    this.eventMs = pattern.matchedTimeMs(this.body.bytes);
+    this.isTimeFilled = pattern.hasMatchedFilledTime(this.body.known.words);
     return !Number.isNaN(this.eventMs);
   }
 

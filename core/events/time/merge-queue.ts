@@ -10,6 +10,12 @@ export class MergeQueue<Stored extends { readonly offset: number; readonly bytes
   end = 0;
   /** The size of its events in memory, if they have one. */
   bytes = 0;
+  // A merge reads these three for each event and partition, so they are no getters. Only this class changes them.
+  /** Its first event in memory. */
+  head: Stored | undefined = undefined;
+  /** When that is due. Infinity if it has none. */
+  timeMs = Infinity;
+  isEmpty = true;
   #readTo: number;
   /** In reverse, so that a merged event is freed at once. */
   #piece: Stored[] = [];
@@ -18,11 +24,6 @@ export class MergeQueue<Stored extends { readonly offset: number; readonly bytes
   constructor(partition: number, next: number) {
     this.partition = partition;
     this.#readTo = next;
-  }
-
-  /** Its first event in memory. */
-  get head(): Stored | undefined {
-    return this.#piece.at(-1);
   }
 
   /** The first offset that is not merged. */
@@ -35,15 +36,6 @@ export class MergeQueue<Stored extends { readonly offset: number; readonly bytes
     return this.#readTo;
   }
 
-  /** When its first event is due. Infinity if it has none in memory. */
-  get timeMs(): number {
-    return this.#timesMs.at(-1) ?? Infinity;
-  }
-
-  get isEmpty(): boolean {
-    return this.#piece.length === 0;
-  }
-
   get needsRead(): boolean {
     return this.isEmpty && this.#readTo < this.end;
   }
@@ -54,12 +46,15 @@ export class MergeQueue<Stored extends { readonly offset: number; readonly bytes
     this.#piece = events.toReversed().concat(this.#piece);
     this.#timesMs = timesMs.toReversed().concat(this.#timesMs);
     for (const { bytes = 0 } of events) this.bytes += bytes;
+    this.#findHead();
   }
 
   take(): Stored | undefined {
-    this.bytes -= this.head?.bytes ?? 0;
+    const taken = this.#piece.pop();
     this.#timesMs.pop();
-    return this.#piece.pop();
+    this.bytes -= taken?.bytes ?? 0;
+    this.#findHead();
+    return taken;
   }
 
   /** Forgets what it has read ahead. */
@@ -68,6 +63,13 @@ export class MergeQueue<Stored extends { readonly offset: number; readonly bytes
     this.#piece = [];
     this.#timesMs = [];
     this.bytes = 0;
+    this.#findHead();
+  }
+
+  #findHead(): void {
+    this.head = this.#piece.at(-1);
+    this.timeMs = this.#timesMs.at(-1) ?? Infinity;
+    this.isEmpty = this.head === undefined;
   }
 }
 
@@ -77,7 +79,7 @@ export function nextQueue<Queue extends MergeQueue<{ readonly offset: number }>>
 ): Queue | null {
   let first: Queue | null = null;
   for (const queue of queues) {
-    if (queue.needsRead) return queue;
+    if (queue.isEmpty && queue.needsRead) return queue;
     if (queue.timeMs < (first?.timeMs ?? Infinity)) first = queue;
   }
   return first;

@@ -325,7 +325,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     taken.count += count;
     taken.bytes += records.bytes.length;
     const meanBytes = Math.ceil(records.bytes.length / count);
-    for (let at = 0; at < count; at += 1) this.#unsettled?.add(partition, offset + at, meanBytes);
+    this.#unsettled?.add(partition, offset, meanBytes, count);
   }
 
   #nextBeforeStop(partition: number, cursor: Held): PulledEvent | null {

@@ -136,7 +136,7 @@ export class OffsetCommits {
     const cursor = member.cursor(partition);
     if (cursor === null) throw fenced(this.#options.group, partition);
     // Settled before, or delivered before a seek: their effects would be applied twice.
-    for (const offset of settled) if (!cursor.tracker.isOut(offset)) throw fenced(this.#options.group, partition);
+    if (!cursor.tracker.areOut(settled)) throw fenced(this.#options.group, partition);
     return { partition, committed: this.#committedBy(member, cursor.tracker.placeWith(settled)), settled, cursor };
   }
 

@@ -154,7 +154,7 @@ export class PartitionCursor {
     if (chunk === undefined || tracker.hasSettledAhead) return null;
     const records = chunk.events.cut?.(tracker.position, max) ?? null;
     if (records === null) return null;
-    for (let at = 0; at < records.count; at += 1) tracker.deliver(records.offset + at);
+    tracker.deliverRange(records.offset, records.count);
     if (chunk.events.isDone) this.#finish(chunk);
     return records;
   }

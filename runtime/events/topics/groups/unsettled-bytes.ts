@@ -43,11 +43,13 @@ export class UnsettledBytes {
     return this.#isFull;
   }
 
-  add(partition: number, offset: number, bytes: number): void {
+  /** @param count  how many events of this size follow each other */
+  add(partition: number, offset: number, bytes: number, count = 1): void {
     if (bytes < COUNTED_BYTES_MIN) return;
     const sizes = this.#sizes.get(partition) ?? new Map<number, number>();
-    this.#sizes.set(partition, sizes.set(offset, bytes));
-    this.#count(bytes);
+    for (let at = 0; at < count; at += 1) sizes.set(offset + at, bytes);
+    this.#sizes.set(partition, sizes);
+    this.#count(count * bytes);
     if (this.isFull) this.#report ??= setTimeout(() => this.#reportStandstill(), this.#reportAfterMs).unref();
   }
 

@@ -3,23 +3,34 @@
  * event, because those would outlast several collections while they wait for their commit.
  */
 
+import { VarintReader } from '../../../../core/events/batch-bytes/varint-reader.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { EventRange, OpenedEvent, type RangePlace } from '../../../../core/events/records/event-range.ts';
 import { eventIn } from '../../../../core/events/records/event-reader.ts';
 import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
 import type { RangeCursor } from '../../../../core/events/records/range-cursor.ts';
-import { RecordCursor, type StoredPlace } from '../../../../core/events/records/record-cursor.ts';
-import { type BatchBody, recordAt } from '../../../../core/events/records/record-view.ts';
+import { type MatchedHeaders, RecordCursor, type StoredPlace } from '../../../../core/events/records/record-cursor.ts';
+import { type BatchBody, RecordView, recordAt } from '../../../../core/events/records/record-view.ts';
 import { RANGE_BYTES_MAX } from '../../../../core/events/records/stored-range.ts';
 import { UnreadRecord } from '../../../../core/events/records/unread-record.ts';
 import type { MergedEvent } from '../feeders/merge-run.ts';
 
-/** A stored batch of an input. */
-interface InputBatch extends StoredPlace {
-  readonly body: BatchBody;
+/** What records of one stored batch have in common. */
+interface RecordKind extends StoredPlace, MatchedHeaders {
   readonly topicId: string;
+  readonly body: BatchBody;
+  readonly reader: VarintReader;
   /** Where the steps get its events. */
   readonly ordered: RangePlace;
+}
+
+/** One item for each event. */
+interface OrderedRecords {
+  readonly kinds: readonly RecordKind[];
+  /** Where its record begins in its batch. */
+  readonly begins: readonly number[];
+  /** The `time` of its event. */
+  readonly timesMs: readonly number[];
 }
 
 /** The one partition that the steps see. */
@@ -46,32 +57,35 @@ function singleOf({ topic, topicId, partition, stored }: MergedEvent, number: nu
 /** As many as fit, from this position on. Null if the first is decoded. */
 function rangeOf(events: readonly MergedEvent[], from: number, number: number, place: OrderedPlace): EventRange | null {
   if (!(events[from]?.stored instanceof UnreadRecord)) return null;
-  const known = new Map<BatchBody, InputBatch>();
-  const [batches, begins]: [InputBatch[], number[]] = [[], []];
+  const latest = new Map<BatchBody, RecordKind>();
+  const kinds: RecordKind[] = [];
+  const begins: number[] = [];
+  const timesMs: number[] = [];
   for (let at = from, bytes = 0; at < events.length && bytes < RANGE_BYTES_MAX; at += 1) {
-    const { topic, topicId, stored } = events[at] as MergedEvent;
+    const { topic, topicId, partition, stored } = events[at] as MergedEvent;
     if (!(stored instanceof UnreadRecord)) break;
-    let batch = known.get(stored.body);
-    if (batch === undefined) {
-      batch = { body: stored.body, topic, partition: stored.place.partition, topicId, ordered: { topic, ...place } };
-      known.set(stored.body, batch);
+    const { body, pattern, isTimeFilled } = stored;
+    let kind = latest.get(body);
+    if (kind === undefined || kind.pattern !== pattern || kind.isTimeFilled !== isTimeFilled) {
+      const reader = kind?.reader ?? new VarintReader(body.bytes, 0, body.bytes.length);
+      const ordered = kind?.ordered ?? { topic, ...place };
+      kind = { topic, topicId, partition, pattern, isTimeFilled, body, reader, ordered };
+      latest.set(body, kind);
     }
-    batches.push(batch);
+    kinds.push(kind);
     begins.push(stored.begin);
+    timesMs.push(stored.eventMs);
     bytes += stored.bytes;
   }
-  return new OrderedRange(number, batches, begins);
+  return new OrderedRange(number, { kinds, begins, timesMs });
 }
 
 class OrderedRange extends EventRange {
-  /** For each event: its batch, and where its record begins in there. */
-  readonly #batches: readonly InputBatch[];
-  readonly #begins: readonly number[];
+  readonly records: OrderedRecords;
 
-  constructor(offset: number, batches: readonly InputBatch[], begins: readonly number[]) {
-    super((batches[0] as InputBatch).ordered, offset, begins.length);
-    this.#batches = batches;
-    this.#begins = begins;
+  constructor(offset: number, records: OrderedRecords) {
+    super((records.kinds[0] as RecordKind).ordered, offset, records.kinds.length);
+    this.records = records;
   }
 
   get next(): number {
@@ -79,15 +93,25 @@ class OrderedRange extends EventRange {
   }
 
   open(): readonly Delivery[] {
-    return this.#batches.map((batch, at) => deliveryAt(batch, this.#begins[at] as number, this.offset + at));
+    return this.records.kinds.map((_, at) => this.deliveryAt(at));
+  }
+
+  deliveryAt(at: number): Delivery {
+    const kind = this.records.kinds[at] as RecordKind;
+    const record = recordAt(kind.body, this.records.begins[at] as number);
+    const origin = { topicId: kind.topicId, partition: kind.partition, offset: record.offset };
+    return new OpenedEvent(kind.ordered, this.offset + at, eventIn(record, kind, RANGE_KEYS), record, origin);
   }
 
   cursor(): RangeCursor {
-    return new OrderedCursor(this.offset, this.#batches, this.#begins);
+    return new OrderedCursor(this);
   }
 
   slice(from: number, to: number): EventRange {
-    return new OrderedRange(this.offset + from, this.#batches.slice(from, to), this.#begins.slice(from, to));
+    if (from === 0 && to === this.count) return this;
+    const { kinds, begins, timesMs } = this.records;
+    const records = { kinds: kinds.slice(from, to), begins: begins.slice(from, to), timesMs: timesMs.slice(from, to) };
+    return new OrderedRange(this.offset + from, records);
   }
 
   toSettle(): readonly Delivery[] {
@@ -95,35 +119,28 @@ class OrderedRange extends EventRange {
   }
 }
 
+/** The merge has compared the headers already. */
 class OrderedCursor extends RecordCursor {
-  readonly #first: number;
-  readonly #batches: readonly InputBatch[];
-  readonly #begins: readonly number[];
+  readonly #range: OrderedRange;
   #at = -1;
 
-  constructor(first: number, batches: readonly InputBatch[], begins: readonly number[]) {
+  constructor(range: OrderedRange) {
     super();
-    this.#first = first;
-    this.#batches = batches;
-    this.#begins = begins;
+    this.#range = range;
   }
 
   next(): boolean {
-    const batch = this.#batches[this.#at + 1];
-    if (batch === undefined) return false;
-    this.#at += 1;
-    this.moveTo(recordAt(batch.body, this.#begins[this.#at] as number), batch);
+    const { kinds, begins, timesMs } = this.#range.records;
+    const at = this.#at + 1;
+    if (at === kinds.length) return false;
+    const kind = kinds[at] as RecordKind;
+    this.#at = at;
+    kind.reader.at = begins[at] as number;
+    this.moveTo(new RecordView(kind.body, kind.reader), kind, kind, timesMs[at] as number);
     return true;
   }
 
   delivery(): Delivery {
-    const at = this.#at;
-    return deliveryAt(this.#batches[at] as InputBatch, this.#begins[at] as number, this.#first + at);
+    return this.#range.deliveryAt(this.#at);
   }
-}
-
-function deliveryAt(batch: InputBatch, begin: number, number: number): Delivery {
-  const record = recordAt(batch.body, begin);
-  const origin = { topicId: batch.topicId, partition: batch.partition, offset: record.offset };
-  return new OpenedEvent(batch.ordered, number, eventIn(record, batch, RANGE_KEYS), record, origin);
 }

@@ -1,5 +1,5 @@
 import type { Origin } from '../../../../../core/events/contracts.ts';
-import { InputLedger, type SettledPosition } from '../../../../../core/events/groups/input-ledger.ts';
+import { InputLedger, type NumberSpan, type SettledPosition } from '../../../../../core/events/groups/input-ledger.ts';
 import { placesOf } from '../../../../../core/events/groups/merge-position.ts';
 import { isSettled } from '../../../../../core/events/groups/offset-tracker.ts';
 import { Prng } from '../../../../simulation/prng.ts';
@@ -25,9 +25,15 @@ function add(ledger: InputLedger, origins: readonly Origin[]): readonly number[]
     const lastIn = (at: number) => own.findLast(({ partition }) => partition === at)?.offset;
     return { ...input, offsets: input.offsets.map((next, at) => (lastIn(at) ?? next - 1) + 1) };
   });
-  ledger.read = { merged, seen: [] };
-  return origins.map((origin) => ledger.add(origin));
+  const first = ledger.next;
+  ledger.add(
+    origins.map((one) => ({ ...one, stored: one })),
+    { merged, seen: [] },
+  );
+  return origins.map((_, at) => first + at);
 }
+
+const spansOf = (numbers: readonly number[]): readonly NumberSpan[] => numbers.map((number) => [number, number + 1]);
 
 const origin = (topicId: string, partition: number, offset: number): Origin => ({ topicId, partition, offset });
 
@@ -36,10 +42,10 @@ t(
   () => {
     const ledger = new InputLedger(START);
     add(ledger, [origin('a', 0, 0), origin('b', 1, 3), origin('a', 0, 2), origin('a', 0, 5), origin('a', 0, 9)]);
-    const [a, b] = ledger.positionWith([1, 2, 3]).merged;
+    const [a, b] = ledger.positionWith([[1, 4]]).merged;
     assert.equal(a, { topic: 'a', topicId: 'a', offsets: [0, 0], ahead: [[0, 2, 6]] });
     assert.equal(b, { topic: 'b', topicId: 'b', offsets: [0, 4] });
-    assert.equal(ledger.positionWith([0]).merged[0], { topic: 'a', topicId: 'a', offsets: [2, 0] });
+    assert.equal(ledger.positionWith([[0, 1]]).merged[0], { topic: 'a', topicId: 'a', offsets: [2, 0] });
     assert.equal([ledger.unsettled, ledger.open], [0, 5]);
   },
 );
@@ -57,11 +63,17 @@ t('through any crashes, the stored position covers exactly the settled events', 
       const read = Array.from({ length: 16 }, () => prng.pick(left).shift() ?? []).flat();
       const numbers = add(ledger, read);
       const chosen = numbers.filter(() => prng.chance(0.6));
-      stored = ledger.positionWith(chosen);
-      ledger.settle(chosen);
+      const early = prng.between(0, chosen.length);
+      ledger.settle(spansOf(chosen.slice(0, early)));
+      stored = ledger.positionWith(spansOf(chosen.slice(early)));
+      ledger.settle(spansOf(chosen.slice(early)));
       for (const number of chosen) settled.add(read[numbers.indexOf(number)] as Origin);
       assert.equal(ledger.positionWith([]), stored, `seed ${seed}`);
       assert.is(stored.count, settled.size, `seed ${seed}`);
+      for (const topic of TOPICS) {
+        const open = read.filter((one) => one.topicId === topic && !settled.has(one));
+        assert.is(ledger.openByTopic().get(topic) ?? 0, open.length, `seed ${seed}`);
+      }
       for (const one of lanes.flat()) assert.is(covers(stored, one), settled.has(one), `seed ${seed}`);
     }
   }
@@ -69,8 +81,13 @@ t('through any crashes, the stored position covers exactly the settled events', 
 
 t('an event cannot be settled twice', () => {
   const ledger = new InputLedger(START);
-  ledger.settle(add(ledger, [origin('a', 0, 0)]));
-  assert.throws(() => ledger.settle([0]), /E610/);
+  add(
+    ledger,
+    [0, 1, 2, 3].map((offset) => origin('a', 0, offset)),
+  );
+  ledger.settle(spansOf([0, 2]));
+  for (const numbers of [[0], [2], [1, 1], [4]]) assert.throws(() => ledger.settle(spansOf(numbers)), /E610/);
+  assert.throws(() => ledger.settle([[1, 4]]), /E610/);
 });
 
 t.run();

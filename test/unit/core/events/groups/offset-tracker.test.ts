@@ -126,6 +126,18 @@ t('among many deliveries, with and without gaps, each one is out until it is set
   }
 });
 
+t('a range is delivered as its events would be one by one', () => {
+  const tracker = new OffsetTracker({ offset: 0, ahead: [] });
+  const offsets = Array.from({ length: 100 }, (_, at) => 5 + at);
+  tracker.deliver(4);
+  tracker.deliverRange(5, 100);
+  assert.equal([tracker.areOut(offsets), tracker.areOut([104, 105]), tracker.lagTo(105, 0)], [true, false, 101]);
+  assert.equal(tracker.placeWith(offsets), { offset: 4, ahead: [[5, 105]] });
+  tracker.settle(offsets.slice(20, 70));
+  assert.equal([tracker.areOut(offsets), tracker.placeWith([4])], [false, { offset: 5, ahead: [[25, 75]] }]);
+  assert.throws(() => tracker.deliverRange(104, 2), /E15/);
+});
+
 t('what two places say is settled is settled', () => {
   const place = { offset: 3, ahead: [[5, 7] as const, [12, 13] as const] };
   assert.equal(combinePlaces(place, { offset: 0, ahead: [] }), place);

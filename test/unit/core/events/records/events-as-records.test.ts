@@ -5,10 +5,11 @@ import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/en
 import { eventOfRecord } from '../../../../../core/events/envelope/passed-record.ts';
 import { ENTRY_HEADER, shortEntry } from '../../../../../core/events/envelope/short-entry.ts';
 import { EventBatchWriter } from '../../../../../core/events/records/event-batch-writer.ts';
-import { eventIn, eventMsIn, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
+import { eventIn, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
 import { RANGE_KEYS } from '../../../../../core/events/records/known-keys.ts';
 import { RecordBatchWriter } from '../../../../../core/events/records/record-batch-writer.ts';
 import type { RecordView } from '../../../../../core/events/records/record-view.ts';
+import { UnreadRecord } from '../../../../../core/events/records/unread-record.ts';
 import { parseJson } from '../../../../../core/kit/json-text.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
@@ -82,6 +83,12 @@ function eventWithoutPattern(record: RecordView): CloudEvent {
   return eventIn(record.detached(), PLACE);
 }
 
+function orderedMsOf(record: RecordView): number {
+  const unread = new UnreadRecord(record, PLACE);
+  unread.readHeaders();
+  return unread.eventMs;
+}
+
 t('a record that differs little from those before it reads as it does alone', () => {
   const texts = ['', 'a', 'k'.repeat(13), 'k'.repeat(70), 'é', ...TIMES];
   const values = [
@@ -117,7 +124,7 @@ t('a record that differs little from those before it reads as it does alone', ()
     }
     const read = contentOf(writer.finish()).map((record) => ({
       record,
-      orderedMs: eventMsIn(record),
+      orderedMs: orderedMsOf(record),
       event: eventIn(record, PLACE, prng.chance(0.5) ? RANGE_KEYS : undefined),
     }));
     for (const { record, orderedMs, event } of read) {
