@@ -80,6 +80,15 @@ export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
 /** Calls a hook of plugins; null while the hook has no taps. */
 type Observer = () => ((events: readonly CloudEvent[]) => void) | null;
 
+/**
+ * What a gate says about the scheduler's next event:
+ * - `pass`: the next gate may look at it. After the last one, it starts.
+ * - `taken`: the gate has held or settled it, so another event is next.
+ * - `wait`: nothing starts now.
+ */
+type Passage = 'pass' | 'taken' | 'wait';
+type Gate = (this: Executor, next: PendingEvent) => Passage;
+
 interface GiveUpOptions {
   /** The caller of a request gets this reason. By default, it says what became of the event. */
   readonly reason?: RefusalReason | undefined;
@@ -162,6 +171,7 @@ export class Executor implements RunSource, CommitListener {
   readonly #options: ExecutorOptions;
   readonly #scheduler: Scheduler;
   readonly #quickRetry: EventRetryPolicy;
+  readonly #gates: readonly Gate[];
   readonly #reports: EndListener | null | undefined;
   /** Events whose current attempt the hook `handling` has seen. */
   readonly #announced = new WeakSet<PendingEvent>();
@@ -176,6 +186,7 @@ export class Executor implements RunSource, CommitListener {
     this.#options = options;
     this.#scheduler = options.scheduler;
     this.#quickRetry = quickRetryOf(options.policy);
+    this.#gates = this.#gatesInOrder();
     const reports = options.runner.watch && new EventReports(options);
     if (reports) options.runner.watch?.(reports);
     this.#reports = reports ?? options.runner.reports;
@@ -222,62 +233,107 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #findNext(): PendingEvent | null {
-    const { guard, gate, keys, lingering, runner } = this.#options;
     for (;;) {
       const next = this.#scheduler.peek(this.#now);
       if (next === null) return null;
-      if (lingering?.holdIfRunning(next) || this.#holdForState(next)) continue;
-      const { key } = next.delivery;
-      this.#record = keys === null || key === null ? null : keys.latest(key);
-      if (!next.kind.isPublished && this.#isObsolete(next)) {
-        this.#drop(this.#scheduler.takeRun(1, this.#now), 'obsolete');
-        continue;
+      let passage: Passage = 'pass';
+      for (const gate of this.#gates) {
+        passage = gate.call(this, next);
+        if (passage !== 'pass') break;
       }
-      if (this.#isDuplicate(next)) {
-        this.#scheduler.takeRun(1, this.#now);
-        this.#dropDuplicate(next);
-        continue;
-      }
-      const isWithdrawn = this.#isWithdrawn(next);
-      if (isWithdrawn === undefined) return null;
-      if (isWithdrawn) {
-        const notice = {
-          kind: 'withdrawn',
-          key: next.delivery.key,
-          text: `event ${next.delivery.event.id} is not handled`,
-        };
-        logFailure(this.#options.seams.log, notice, { message: WITHDRAWN });
-        this.#drop(this.#scheduler.takeRun(1, this.#now), 'cancelled', refusal(next.delivery, 'cancelled', WITHDRAWN));
-        continue;
-      }
-      // A reload may have removed `onFailure`.
-      if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
-      if (next.delivery.schemaFault !== undefined && next.givenUp === null) {
-        this.#refuseStart(next);
-        continue;
-      }
-      if (this.#isUncertain(next)) next.delivery = { ...next.delivery, isUncertain: true };
-      const ended = next.kind.taskOf ? this.#ended : null;
-      if (
-        gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.totals.out, this.#now.elapsedMs) ===
-        false
-      )
-        return null;
-      // A suspect's calls run alone too.
-      if (runner.calls?.isBusy && guard?.isActive) return null;
-      const verdict = guard?.check(next) ?? 'start';
-      if (verdict === 'skip' || (verdict === 'start' && runner.calls?.holds(next))) continue;
-      if (verdict === 'start' || verdict === 'wait') return verdict === 'start' ? next : null;
-      this.#fail(this.#scheduler.takeRun(1, this.#now), verdict, { isCrash: true });
+      if (passage !== 'taken') return passage === 'pass' ? next : null;
     }
   }
 
-  /** @returns whether the event's partition has to wait for the state of its operators */
-  #holdForState(event: PendingEvent): boolean {
-    const wait = this.#options.runner.states?.waitFor(event.partition) ?? null;
-    if (wait === null) return false;
-    void wait.then(this.#scheduler.hold(event)).then(this.#options.onChange);
-    return true;
+  /** An event passes these before it starts. A pipeline has only those that it needs. */
+  #gatesInOrder(): readonly Gate[] {
+    const { lingering, runner, duplicates, isWithdrawn, gate, guard } = this.#options;
+    return [
+      // Its key or its partition is not ready.
+      lingering && this.#holdBehindLingering,
+      runner.states && this.#holdForState,
+      // It needs no call. The later gates use the record that the first of these reads.
+      this.#dropIfObsolete,
+      duplicates && this.#dropIfDuplicate,
+      isWithdrawn && this.#dropIfWithdrawn,
+      this.#refuseIfInvalid,
+      // It needs a call, but that may not be safe now.
+      gate && this.#waitForMemory,
+      guard && this.#checkSuspect,
+      runner.calls && this.#holdForCalls,
+    ].filter((one) => one != null);
+  }
+
+  #holdBehindLingering(next: PendingEvent): Passage {
+    return this.#options.lingering?.holdIfRunning(next) ? 'taken' : 'pass';
+  }
+
+  /** Its partition may have to wait for the state of its operators. */
+  #holdForState(next: PendingEvent): Passage {
+    const wait = this.#options.runner.states?.waitFor(next.partition) ?? null;
+    if (wait === null) return 'pass';
+    void wait.then(this.#scheduler.hold(next)).then(this.#options.onChange);
+    return 'taken';
+  }
+
+  #dropIfObsolete(next: PendingEvent): Passage {
+    const { keys } = this.#options;
+    const { key } = next.delivery;
+    this.#record = keys === null || key === null ? null : keys.latest(key);
+    if (next.kind.isPublished || !this.#isObsolete(next)) return 'pass';
+    this.#drop(this.#scheduler.takeRun(1, this.#now), 'obsolete');
+    return 'taken';
+  }
+
+  #dropIfDuplicate(next: PendingEvent): Passage {
+    if (!this.#isDuplicate(next)) return 'pass';
+    this.#scheduler.takeRun(1, this.#now);
+    this.#dropDuplicate(next);
+    return 'taken';
+  }
+
+  #dropIfWithdrawn(next: PendingEvent): Passage {
+    const isWithdrawn = this.#isWithdrawn(next);
+    if (isWithdrawn !== true) return isWithdrawn === false ? 'pass' : 'wait';
+    const { delivery } = next;
+    const notice = { kind: 'withdrawn', key: delivery.key, text: `event ${delivery.event.id} is not handled` };
+    logFailure(this.#options.seams.log, notice, { message: WITHDRAWN });
+    this.#drop(this.#scheduler.takeRun(1, this.#now), 'cancelled', refusal(delivery, 'cancelled', WITHDRAWN));
+    return 'taken';
+  }
+
+  /** An event that its schema refuses starts only to reach `onFailure`. */
+  #refuseIfInvalid(next: PendingEvent): Passage {
+    // A reload may have removed `onFailure`.
+    if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
+    if (next.delivery.schemaFault !== undefined && next.givenUp === null) {
+      this.#refuseStart(next);
+      return 'taken';
+    }
+    if (this.#isUncertain(next)) next.delivery = { ...next.delivery, isUncertain: true };
+    return 'pass';
+  }
+
+  #waitForMemory(next: PendingEvent): Passage {
+    const stored = { record: this.#record, ended: next.kind.taskOf ? this.#ended : null };
+    return this.#options.gate?.admitsEvent(next, stored, this.#scheduler.totals.out, this.#now.elapsedMs)
+      ? 'pass'
+      : 'wait';
+  }
+
+  /** An event that may have crashed the process runs alone, and so do its calls of `mapAsync`. */
+  #checkSuspect(next: PendingEvent): Passage {
+    const { guard, runner } = this.#options;
+    if (runner.calls?.isBusy && guard?.isActive) return 'wait';
+    const verdict = guard?.check(next) ?? 'start';
+    if (verdict === 'start') return 'pass';
+    if (verdict === 'wait') return 'wait';
+    if (verdict !== 'skip') this.#fail(this.#scheduler.takeRun(1, this.#now), verdict, { isCrash: true });
+    return 'taken';
+  }
+
+  #holdForCalls(next: PendingEvent): Passage {
+    return this.#options.runner.calls?.holds(next) ? 'taken' : 'pass';
   }
 
   take(max: number): Run {
