@@ -1,6 +1,7 @@
 /** The internal interface between a backfill and the steps of a definition. plugins/streams/backfill implements it. */
 
 import type { Branch, StepGraph } from '../events/backfill/branch.ts';
+import type { MissedEvents } from '../events/backfill/missed-events.ts';
 import type { Cutoff } from '../events/backfill/proof.ts';
 import type { StepNotes } from '../events/backfill/step-notes.ts';
 import type { StateTable } from '../events/operators/state-table.ts';
@@ -82,6 +83,9 @@ export interface ListedTable {
   readonly hasHadEvents: boolean;
   /** From `latestMsIn`, if that is known. */
   readonly latestMs?: number | undefined;
+  /** The value of its `READ_ENTRY`. */
+  readonly read?: unknown;
+  readonly missed?: readonly MissedEvents[] | undefined;
   /** See `StepContext`. */
   readonly statelessRuns?: number;
 }

@@ -1,12 +1,13 @@
 /**
- * Finds what a deploy outdates if it changes the options of a step before a table, as with a new aggregate or another size (E797).
+ * Finds what a deploy outdates if it changes a step before a table (E797), and what lacks the events that retention has removed (E798).
  *
- * The results that the step has made so far are not those of the new options. So they count as partial wherever they are: in the tables,
- * in the state of later steps, and in the windows that are still open. A backfill is then due, as for an added table (E796).
- * An edited function looks like the same one, and outdates nothing.
+ * The results that a changed step has made so far are not those of the new chain. So they count as partial wherever they are: in the
+ * tables, in the state of later steps, and in the windows that are still open. A backfill is then due, as for an added table (E796).
+ * outline.ts says what counts as a change.
  */
 
 import { ringHash } from 'threadkeeper/plugin';
+import { joinedMissed, type MissedEvents } from '../../core/events/backfill/missed-events.ts';
 import type { AddedNote, StepNotes } from '../../core/events/backfill/step-notes.ts';
 import { LAST_MS } from './item.ts';
 
@@ -33,42 +34,115 @@ export interface ShapedStep {
   readonly outdated?: readonly [generation: number, untilMs: number];
 }
 
+/** Of a step with state or a table. */
+export type Outline = readonly [name: string, checksum: number, historyMs: number];
+
 interface StepList extends StepNotes {
   readonly steps: readonly ShapedStep[];
+  /** If absent, nothing has changed. */
+  readonly outlines?: readonly Outline[];
 }
 
-interface Deploy {
-  readonly stored: StepList;
+export interface Wiring {
   /** By the name of a step: the steps that its values reach. */
-  readonly after: ReadonlyMap<string, readonly string[]> | undefined;
+  readonly after?: ReadonlyMap<string, readonly string[]>;
+  /** The steps `from`. */
+  readonly readers?: readonly { readonly name: string; readonly topic: string }[];
+}
+
+interface Deploy extends Wiring {
+  readonly stored: StepList;
   /** No value so far is later. */
   readonly latestMs: number;
   readonly nowMs: number;
 }
 
+/** The steps with state that lead to a table, and the tables, by name. */
+class KeptSteps {
+  readonly steps: readonly ShapedStep[];
+  readonly tables: readonly string[];
+  readonly #after: Wiring['after'];
+  readonly #stored: StepList;
+
+  constructor({ steps, tables = [] }: StepList, { after, stored }: Pick<Deploy, 'after' | 'stored'>) {
+    this.#after = after;
+    this.#stored = stored;
+    this.tables = tables;
+    const isKept = (name: string): boolean => tables.some((table) => table === name || this.follows(table, [name]));
+    this.steps = steps.filter(({ name, isRemoved }) => !isRemoved && isKept(name));
+  }
+
+  follows(name: string, earlier: readonly string[]): boolean {
+    return earlier.some((one) => this.#after?.get(one)?.includes(name));
+  }
+
+  /** How late a value of this step may rank, if it has come from a value of that time through the outdated steps. */
+  untilMsOf(name: string, outdated: readonly ShapedStep[], timeMs: number): number {
+    const earlier = outdated.filter((step) => this.follows(name, [step.name]));
+    const delayMs = earlier.reduce((sum, step) => sum + delayOf(step, this.#stored), 0);
+    // A sliding window may have emitted at the watermark itself.
+    return Math.ceil(Math.min(timeMs + (earlier.length > 0 ? Math.max(1, delayMs) : 0), LAST_MS));
+  }
+}
+
 /** Notes in the next list of steps what is outdated, and up to which event time. */
-export function withChanges<List extends StepList>(next: List, { stored, after, latestMs, nowMs }: Deploy): List {
-  const { tables = [] } = next;
-  const leadsTo = (step: ShapedStep, name: string): boolean => after?.get(step.name)?.includes(name) === true;
-  const isKept = (step: ShapedStep): boolean => tables.some((table) => table === step.name || leadsTo(step, table));
-  const steps = next.steps.filter((step) => !step.isRemoved && isKept(step));
-  const changed = steps.filter((step) => hasChanged(step, stored));
+export function withChanges<List extends StepList>(next: List, deploy: Deploy): List {
+  const { stored, latestMs, nowMs } = deploy;
+  const kept = new KeptSteps(next, deploy);
+  const { steps, tables } = kept;
+  const names = [...new Set([...steps.map(({ name }) => name), ...tables])];
+  const differences = new Map(names.map((name) => [name, differenceOf(name, next, stored)]));
+  const changed = names.filter((name) => differences.get(name) !== null);
   if (changed.length === 0) return next;
 
-  const follows = (name: string): boolean => changed.some((step) => leadsTo(step, name));
-  // A step without a delay knows exactly which of its own results a change touches (aggregates/forms.ts).
-  const outdated = steps.filter((step) => follows(step.name) || (changed.includes(step) && delayOf(step, stored) > 0));
-  const untilMsOf = (name: string): number => {
-    const delayMs = outdated.reduce((sum, step) => sum + (leadsTo(step, name) ? delayOf(step, stored) : 0), 0);
-    // A sliding window may have emitted at the watermark itself.
-    return Math.ceil(Math.min(latestMs + (follows(name) ? Math.max(1, delayMs) : 0), LAST_MS));
-  };
-  const due = steps.filter((step) => step.kind !== 'keep' && (changed.includes(step) || follows(step.name)));
+  const isStale = (name: string): boolean => differences.get(name) === 'outline' || kept.follows(name, changed);
+  const isDue = (name: string): boolean => changed.includes(name) || isStale(name);
+  // A step without a delay knows exactly which of its own results another shape touches (aggregates/forms.ts).
+  const outdated = steps.filter((step) => isStale(step.name) || (isDue(step.name) && delayOf(step, stored) > 0));
+  const sources = steps.filter(({ name }) => isDue(name));
+  const untilMsOf = (name: string): number => kept.untilMsOf(name, sources, latestMs);
+  const due = names.filter((name) => isDue(name) && !tables.includes(name));
+  // The steps that it has had may have ranked its values later than today's would.
+  const formerMs = [...differences.values()].includes('outline') ? delayOfAll(stored) : 0;
+  const unmarked = tables.filter(isStale).map((name) => [name, untilMsOf(name) + formerMs] as const);
   return {
     ...next,
-    added: withDue(next.added ?? [], { steps: due.map(({ name }) => name), tables: tables.filter(follows) }, nowMs),
+    added: withDue(next.added ?? [], { steps: due, tables: tables.filter(isDue) }, nowMs),
     steps: next.steps.map((step) => (outdated.includes(step) ? withOutdated(step, untilMsOf(step.name)) : step)),
-    unmarked: [...(next.unmarked ?? []), ...tables.filter(follows).map((name) => [name, untilMsOf(name)] as const)],
+    unmarked: [...(next.unmarked ?? []), ...unmarked],
+  };
+}
+
+/** `past`: a table's values stay right, and it lacks only older ones. */
+function differenceOf(name: string, next: StepList, stored: StepList): 'outline' | 'shape' | 'past' | null {
+  const [before, now] = [stored, next].map(({ outlines }) => outlines?.find((one) => one[0] === name));
+  const hasLongerHistory = before !== undefined && now !== undefined && now[2] > before[2];
+  const isTable = next.tables?.includes(name) === true;
+  if ((before !== undefined && before[1] !== now?.[1]) || (hasLongerHistory && !isTable)) return 'outline';
+  if (hasLongerHistory) return 'past';
+  return next.steps.some((step) => step.name === name && !step.isRemoved && hasChanged(step, stored)) ? 'shape' : null;
+}
+
+/**
+ * Notes what lacks these events. No backfill is due, because none can read them.
+ * @param latestMs  of the values so far. -Infinity if it has none
+ */
+export function withMissed<List extends StepList>(
+  list: List,
+  missed: MissedEvents,
+  { latestMs, readers = [], after }: Wiring & Pick<Deploy, 'latestMs'>,
+): List {
+  const kept = new KeptSteps(list, { stored: list, ...(after && { after }) });
+  const sources = readers.flatMap(({ name, topic }) => (topic === missed.topic ? name : []));
+  const outdated = kept.steps.filter(({ name }) => kept.follows(name, sources));
+  const marked = (step: ShapedStep) => withOutdated(step, kept.untilMsOf(step.name, outdated, missed.untilMs));
+  const tables = latestMs === -Infinity ? [] : kept.tables.filter((name) => kept.follows(name, sources));
+  const unmarked = tables.map((name) => [name, kept.untilMsOf(name, outdated, latestMs)] as const);
+  return {
+    ...list,
+    steps: list.steps.map((step) => (outdated.includes(step) ? marked(step) : step)),
+    missed: joinedMissed([...(list.missed ?? []), missed]),
+    ...(unmarked.length > 0 && { unmarked: [...(list.unmarked ?? []), ...unmarked] }),
   };
 }
 
@@ -88,6 +162,10 @@ function earlierShapeOf({ kind, name }: ShapedStep, { steps }: StepList): Shape 
 function hasChanged(step: ShapedStep, stored: StepList): boolean {
   const earlier = earlierShapeOf(step, stored);
   return earlier !== undefined && step.shape?.forms.some((form) => !earlier.forms.includes(form)) === true;
+}
+
+function delayOfAll({ steps }: StepList): number {
+  return steps.reduce((sum, { isRemoved, shape }) => sum + (isRemoved ? 0 : (shape?.delayMs ?? 0) + 1), 0);
 }
 
 function delayOf(step: ShapedStep, stored: StepList): number {

@@ -8,6 +8,7 @@ import type { Keeping } from '../operators/window/closed-windows.ts';
 import type { Call } from './builder.ts';
 import { keepingOf } from './keeping.ts';
 import { type Kind, kindOf } from './kinds.ts';
+import { outlinesOfStored } from './outline.ts';
 import type { StepIdentity, WantedLayout } from './step-state.ts';
 import { type SourcePlan, withTombstones } from './steps/from.ts';
 import { checkTables, valueInputsOf } from './tables.ts';
@@ -281,7 +282,9 @@ export function layoutOf({ nodes, isMerged, clock }: Graph): WantedLayout {
     isMerged,
     steps,
     tables: tables.map(({ name }) => name),
-    after: new Map(stateful.map((step) => [step.name, after(step)])),
+    outlines: outlinesOfStored(nodes),
+    after: new Map(nodes.map((step) => [step.name, after(step)])),
+    readers: nodes.flatMap(({ kind, name, plan: { topic = '' } }) => (kind === 'from' ? { name, topic } : [])),
     aheadMs: clock?.aheadMs ?? 0,
   };
 }

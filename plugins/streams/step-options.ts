@@ -14,10 +14,12 @@ const DEPTH_MAX = 4;
 /** By names such as `option tumbling.sizeMs of step window`. A function or a schema counts only as being there. */
 export function stepOptionsOf({ nodes }: Graph): Readonly<Record<string, string>> {
   return Object.fromEntries(
-    nodes.flatMap((node) =>
-      optionsOf(node).map(([path, value]) => [`option ${path} of step ${node.name}`, textOf(value)]),
-    ),
+    nodes.flatMap((node) => optionTextsOf(node).map(([path, text]) => [`option ${path} of step ${node.name}`, text])),
   );
+}
+
+export function optionTextsOf(node: Node): readonly (readonly [path: string, text: string])[] {
+  return optionsOf(node).map(([path, value]) => [path, textOf(value)]);
 }
 
 /** Here the code of a function counts too. */

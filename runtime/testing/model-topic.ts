@@ -480,6 +480,10 @@ export class ModelSubscription implements Subscription {
     return this.#next[partition] ?? 0;
   }
 
+  latestRemoved(): readonly RemovedRange[] {
+    return this.#removed.latest;
+  }
+
   takeRemoved(): readonly RemovedRange[] {
     return this.#removed.take();
   }

@@ -23,6 +23,7 @@ import {
   type TimeSpan,
   unionOf,
 } from './losses.ts';
+import type { MissedEvents } from './missed-events.ts';
 import type { ReadRecord } from './read-record.ts';
 
 export interface BackfillFacts {
@@ -33,6 +34,7 @@ export interface BackfillFacts {
   readonly records: readonly ReadRecord[];
   /** The topics that it has read before it kept a record, and reads no longer. */
   readonly formerInputs: readonly string[];
+  readonly missed: readonly MissedEvents[];
   /** The option `from`. */
   readonly fromMs: number | null;
   /** The lowest watermark among the partitions that have had an event. Infinity if none has. */
@@ -78,7 +80,9 @@ export function cutoffOf(facts: BackfillFacts): Cutoff | null {
   const unrecorded = unrecordedLossesOf(facts);
   const isInBranch = ({ topic, steps }: Loss): boolean =>
     inputsIn(branch.running).includes(topic) || branch.running.some(({ name }) => steps.includes(name));
-  const losses = [...lossesIn(facts.records, facts.inputs), ...unrecorded].filter(isInBranch);
+  const losses = [...lossesIn(facts.records, facts.inputs), ...unrecorded, ...facts.missed.map(lossOf)].filter(
+    isInBranch,
+  );
   const added = branch.running.flatMap(({ name }) => (losses.some(({ steps }) => steps.includes(name)) ? [] : name));
   const spread = spreadOf(branch, losses, added);
   const tables = new Map<string, TableProof>();
@@ -98,6 +102,10 @@ export function cutoffOf(facts: BackfillFacts): Cutoff | null {
     lacksEvents: losses.length > 0,
     losses,
   };
+}
+
+function lossOf({ topic, untilMs }: MissedEvents): Loss {
+  return { topic, spans: [[-Infinity, untilMs]], steps: [], cause: firstEventsGone(topic) };
 }
 
 /**

@@ -5,6 +5,7 @@
 
 import { tableNameOf } from '../../kit/table-names.ts';
 import { type StepFacts, type StepGraph, tablesIn } from './branch.ts';
+import type { MissedEvents } from './missed-events.ts';
 import type { ReadRecord } from './read-record.ts';
 import type { BackfillOptions } from './report.ts';
 
@@ -18,6 +19,8 @@ export interface StepNotes {
   readonly added?: readonly AddedNote[];
   /** The tables whose values up to this rank are from other options of a step, and still lack the mark `partial`. */
   readonly unmarked?: readonly (readonly [name: string, untilMs: number])[];
+  /** The events that it has never had, because retention was first. */
+  readonly missed?: readonly MissedEvents[];
   /** When it has last followed a version of the definition without state, in wall time. */
   readonly gapEndMs?: number;
   /** What a switch has begun to replace, and not finished. */

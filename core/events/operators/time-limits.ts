@@ -5,6 +5,8 @@
  * never stored. Each member has one writer.
  */
 
+import type { MissedEvents } from '../backfill/missed-events.ts';
+
 export interface TimeLimits {
   /** How long no source before the topic has been down. `idleMs` counts only within this time. */
   suppliedMs: number;
@@ -26,6 +28,8 @@ export interface TimeLimits {
   writtenMs: number;
   /** For a definition that merges: the `storedMs` of the latest event's `Origin`. No clock goes by it. */
   inputStoredMs: number | null;
+  /** For a stream: the events that retention has removed before it read them. */
+  missed: readonly MissedEvents[] | undefined;
 }
 
 export function noLimits(): TimeLimits {
@@ -40,6 +44,7 @@ export function noLimits(): TimeLimits {
     arrivedMs: null,
     writtenMs: Infinity,
     inputStoredMs: null,
+    missed: undefined,
   };
 }
 

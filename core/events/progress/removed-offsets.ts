@@ -21,11 +21,20 @@ export interface RetentionLoss {
   readonly agoMs: number;
 }
 
+/** The offset of an idle reader may stand before the marker of the last transaction, which is no event. */
+function mayHaveEvents({ from, end }: RemovedRange): boolean {
+  return end - from > 1;
+}
+
 /** Keeps a reader's gaps until someone takes them. Bound: one range for each partition, which may then cover offsets that were read. */
 export class SkippedRanges {
   readonly #ranges = new Map<number, RemovedRange>();
+  /** The last one of each partition that may have had events, also if it is taken. */
+  latest: readonly RemovedRange[] = [];
 
   add(range: RemovedRange): void {
+    if (mayHaveEvents(range))
+      this.latest = [...this.latest.filter(({ partition }) => partition !== range.partition), range];
     const from = Math.min(range.from, this.#ranges.get(range.partition)?.from ?? Infinity);
     this.#ranges.set(range.partition, { ...range, from });
   }
@@ -47,8 +56,7 @@ export class RemovedOffsets {
   /** Ranges may overlap: a loss is found during a pause, and again when the reader meets it. */
   add(range: RemovedRange, nowMs: number): void {
     const { topic, partition, from, end } = range;
-    // The offset of an idle reader may stand before the marker of the last transaction, which is no event.
-    if (end - from <= 1) return;
+    if (!mayHaveEvents(range)) return;
     this.#forgetIfOld(nowMs);
     const name = `${topic}/${partition}`;
     const added = end - Math.max(from, this.#ends.get(name) ?? 0);

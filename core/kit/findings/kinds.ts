@@ -264,7 +264,7 @@ export const FINDING_KINDS = {
     level: 'warn',
     label: 'Table lacks the past',
     means:
-      'A deploy has added a table or changed its step, and its backfill cannot start by itself. Until one has run, its values are partial, and keys may be missing.',
+      'A deploy has added a table or changed its steps, and its backfill cannot start by itself. Or a new stream reads a topic that no longer has its first events. Its values are partial, and keys may be missing.',
     advice: 'Fix the cause that it names, or accept it and run `threadkeeper events backfill PIPELINE`.',
   },
   'backfill-unfinished': {

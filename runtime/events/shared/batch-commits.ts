@@ -52,6 +52,8 @@ export interface NotingSubscription extends Subscription {
   readTo?(partition: number): number | null;
   /** The offsets that it has found removed since the last call. */
   takeRemoved?(): readonly RemovedRange[];
+  /** The last of those in each partition, also if they are taken. */
+  latestRemoved?(): readonly RemovedRange[];
   /** See `GroupMember`. */
   stopAt?(ends: readonly number[] | null): void;
   /** See `GroupMember`. */

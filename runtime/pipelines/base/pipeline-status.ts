@@ -313,4 +313,6 @@ export interface HeldTime {
 export interface LackedPast {
   readonly tables: readonly string[];
   readonly cause: string;
+  /** No backfill can read those events. */
+  readonly isGone?: boolean;
 }

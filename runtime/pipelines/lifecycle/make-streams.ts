@@ -1,6 +1,7 @@
 /** Connects a pipeline's operators, or the steps of its definition, to their inputs, threads and feeders, and to a topic's growth. */
 
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { mixerOf } from '../../../core/events/plan/upstream.ts';
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
@@ -21,6 +22,7 @@ import { PipelineHold } from '../streams/feeders/hold.ts';
 import { withOutputRules } from '../streams/feeders/merge-outputs.ts';
 import type { Merges } from '../streams/feeders/merges.ts';
 import { feedSteps } from '../streams/inputs/feed-steps.ts';
+import { InputGaps } from '../streams/inputs/input-gaps.ts';
 import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { CopyServices } from '../streams/inputs/old-merged-topic.ts';
 import type { DiscardsByPipeline } from '../streams/operators/discards.ts';
@@ -118,6 +120,7 @@ export async function makeStreamRunner(
   const isWritten = (topic: string) => services.merges().isWritten(topic);
   const inputsKeepMs = followRetention(config, services);
   const statelessRuns = await noteRun(checked, intake.store, services);
+  const gaps = await openGaps(checked, intake, services);
   const countsLate = services.rounds.countsLate(config.storedName);
   const own = { ...context, mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };
   const wanted =
@@ -134,6 +137,7 @@ export async function makeStreamRunner(
         replayClock: replayClockOf(config, services),
         context: own,
         threads,
+        gaps,
         states,
         // While a reprocess waits at a growth, a key's later events may be in another partition.
         isSourceDown: async (isIdling) =>
@@ -147,6 +151,27 @@ export async function makeStreamRunner(
       services,
     ),
   );
+}
+
+/** Null unless it is a stream with a table. */
+async function openGaps({ config, operators }: CheckedPipeline, intake: Intake, services: StreamServices) {
+  const { backfill, keptTables = [] } = operators[0]?.recipe ?? {};
+  if (backfill === undefined || keptTables.length === 0 || intake.store.kind !== 'durable') return null;
+  const isMerged = isMergedDefinition(config);
+  const runOf = () => {
+    const pipeline = services.feeders().host.byName.get(config.name);
+    return pipeline && services.merges().runOf(pipeline);
+  };
+  const gaps = new InputGaps({
+    ...services,
+    config,
+    round: services.rounds.of(config.storedName) ?? '',
+    aheadMs: backfill(isMerged).aheadMs,
+    removed: () => (isMerged ? runOf() : intake.subscription)?.latestRemoved() ?? [],
+    signal: services.closing,
+  });
+  await gaps.open();
+  return gaps;
 }
 
 /** Only a runner's threads can tell whether they get the same steps. If not, it is replaced before it has loaded any state. */

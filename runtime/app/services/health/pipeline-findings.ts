@@ -171,11 +171,12 @@ function* ofStreams({ name, signs = {} }: PipelineStatus): Problems {
     const detail = signs.lacksPast.map(
       (one) => `${one.tables.join(', ')} lacks the events from before its deploy: ${one.cause}`,
     );
-    const commands = commandsFor(
-      signs.lacksPast.flatMap((one) => one.tables),
-      name,
-    );
-    yield ['lacks-past', detail.join('; '), { advice: `Fix that cause, or accept it and run \`${commands}\`.` }];
+    const waiting = signs.lacksPast.flatMap(({ tables, isGone }) => (isGone ? [] : tables));
+    const advice =
+      waiting.length > 0
+        ? `Fix that cause, or accept it and run \`${commandsFor(waiting, name)}\`.`
+        : `Its values are partial. If the events that are left are all that you want to count, run \`threadkeeper events reprocess ${name} --from start\`.`;
+    yield ['lacks-past', detail.join('; '), { advice }];
   }
   if (signs.splitState !== undefined) yield ['split-state', signs.splitState];
   if (signs.inputWait !== undefined) yield ['input-waits', signs.inputWait];

@@ -199,6 +199,10 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return this.#removed?.take() ?? [];
   }
 
+  latestRemoved(): readonly RemovedRange[] {
+    return this.#removed?.latest ?? [];
+  }
+
   protected onRemoved(partition: number, from: number, end: number): void {
     this.#removed ??= new SkippedRanges();
     this.#removed.add({ topic: this.topic, partition, from, end });

@@ -7,6 +7,7 @@
 
 import { addedParts } from '../../../../core/events/backfill/added-tables.ts';
 import { tablesIn } from '../../../../core/events/backfill/branch.ts';
+import { READ_ENTRY } from '../../../../core/events/backfill/read-record.ts';
 import { unmarkedTables } from '../../../../core/events/backfill/step-notes.ts';
 import type { Remark } from '../../../../core/events/notices/remarks.ts';
 import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
@@ -40,6 +41,8 @@ interface Watch {
   checked: readonly number[];
   /** Counts the changes of its partitions. */
   assignments: number;
+  /** It rises when retention overtakes the stream, which makes marks due. */
+  gapEnds: number;
   lacking: readonly LackedPast[];
   marked: Set<string>;
   /** How many `catchUp` calls of other processes wait for it. */
@@ -154,13 +157,22 @@ export class AddedTables {
     return this.#running.byName.get(pipeline)?.stages.sink?.sink;
   }
 
+  #gapsOf(pipeline: string): OperatorRunner['gaps'] {
+    const runner = this.#sinkOf(pipeline)?.parts.options.runner;
+    return runner instanceof OperatorRunner ? runner.gaps : null;
+  }
+
   /** Undefined unless the pipeline runs, and has a table on a durable topic. */
   #watchOf(pipeline: string): Watch | undefined {
     const sink = this.#sinkOf(pipeline);
     if (sink?.isRunning !== true || sink.parts.kept == null || sink.intake.store.kind !== 'durable') return undefined;
     const known = this.#watches.get(sink);
+    const gapEnds = this.#gapsOf(pipeline)?.ends ?? 0;
+    if (known !== undefined && known.gapEnds !== gapEnds)
+      Object.assign(known, { gapEnds, isSettled: false, checked: [], failures: 0, nextTryMs: 0 });
     if (known !== undefined) return known;
     const watch: Watch = {
+      gapEnds,
       isSettled: false,
       checked: [],
       assignments: 0,
@@ -260,10 +272,13 @@ export class AddedTables {
     );
     const { runner } = sink.parts.options;
     const timed = runner instanceof OperatorRunner ? runner.links[0]?.operator.timed : undefined;
-    const lists = loaded.states.map(({ tables }) => {
+    const gaps = this.#gapsOf(pipeline);
+    if (gaps?.hasAny) await gaps.update();
+    const lists = loaded.states.map(({ partition, tables }) => {
       const table = tables[0] as StateTable;
       const past = { hasHadEvents: timed?.outlook(table) != null, statelessRuns: statelessRunsOf(sink.intake.store) };
-      return recipe.listIn({ stored: table.peek(DEFINITION_ENTRY), ...past }, 0);
+      const ofGaps = { read: table.peek(READ_ENTRY), missed: gaps?.of(partition) };
+      return recipe.listIn({ stored: table.peek(DEFINITION_ENTRY), ...past, ...ofGaps }, 0);
     });
     // A pipeline that is held has its own finding.
     const clear = lists.flatMap((list) => (typeof list === 'string' ? [] : [list]));

@@ -1,13 +1,15 @@
 /** Starts backfills, and shows them in `status`: those that run, those that a crash has interrupted, and those of added tables that cannot run. */
 
 import { inputsIn, tablesIn } from '../../../../core/events/backfill/branch.ts';
+import { firstEventsGone } from '../../../../core/events/backfill/losses.ts';
+import { joinedMissed, tablesLacking } from '../../../../core/events/backfill/missed-events.ts';
 import type { BackfillReport } from '../../../../core/events/backfill/report.ts';
 import { type StepNotes, unfinishedTables } from '../../../../core/events/backfill/step-notes.ts';
 import type { FollowNotices, Remark } from '../../../../core/events/notices/remarks.ts';
 import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
-import { splitTableName } from '../../../../core/kit/table-names.ts';
+import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
-import type { HealthSigns } from '../../base/pipeline-status.ts';
+import type { HealthSigns, LackedPast } from '../../base/pipeline-status.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { AddedTables } from './added-tables.ts';
 import type { Backfill } from './backfill.ts';
@@ -72,8 +74,19 @@ export class Backfills {
   #signsOf(pipeline: string): HealthSigns {
     const noted = this.#open.get(pipeline)?.isSwitching ? null : this.#notedIn(pipeline);
     const tables = noted === null ? [] : unfinishedTables(noted);
-    const lacksPast = this.added.lackingIn(pipeline);
+    const lacksPast = [...this.added.lackingIn(pipeline), ...this.#withoutStart(pipeline)];
     return { ...(tables.length > 0 && { unfinishedBackfill: tables }), ...(lacksPast.length > 0 && { lacksPast }) };
+  }
+
+  /** The tables of a stream whose input had lost events before it began. */
+  #withoutStart(pipeline: string): readonly LackedPast[] {
+    const noted = this.#notedIn(pipeline, ({ missed }) => missed?.some(({ isStart }) => isStart) === true);
+    if (noted === null) return [];
+    const nowMs = this.#running.services.seams.clock.now();
+    return joinedMissed(noted.partitions.flatMap(({ missed = [] }) => missed)).flatMap((missed) => {
+      const tables = tablesIn(tablesLacking(missed, noted.graph, nowMs)).map((one) => tableNameOf(pipeline, one));
+      return missed.isStart && tables.length > 0 ? { tables, cause: firstEventsGone(missed.topic), isGone: true } : [];
+    });
   }
 
   *#remarks(): Iterable<Remark> {
@@ -88,10 +101,12 @@ export class Backfills {
   }
 
   /** Null unless a loaded partition has a note. */
-  #notedIn(pipeline: string) {
+  #notedIn(pipeline: string, hasNote = ({ switching = [] }: StepNotes) => switching.length > 0) {
     const recipeOf = recipeIn(this.#running, pipeline);
     const states = recipeOf && this.#running.byName.get(pipeline)?.stages.sink?.states?.ready().values();
-    const partitions = [...(states ?? [])].flatMap(({ tables }) => notesIn(() => tables[0]?.peek(DEFINITION_ENTRY)));
+    const partitions = [...(states ?? [])]
+      .flatMap(({ tables }) => notesIn(() => tables[0]?.peek(DEFINITION_ENTRY)))
+      .filter(hasNote);
     return recipeOf === undefined || partitions.length === 0 ? null : { pipeline, graph: recipeOf().graph, partitions };
   }
 
@@ -124,8 +139,7 @@ export class Backfills {
 
 function notesIn(readList: () => unknown): readonly StepNotes[] {
   try {
-    const notes = (readList() ?? {}) as StepNotes;
-    return notes.switching?.length ? [notes] : [];
+    return [(readList() ?? {}) as StepNotes];
   } catch {
     return []; // The pipeline reports a copy that cannot be read.
   }

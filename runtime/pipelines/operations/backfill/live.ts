@@ -175,6 +175,7 @@ export class LiveDefinition {
   async #cut(): Promise<Cut> {
     this.#checkPartitions();
     const { runner, recipe, services } = this;
+    if (runner.gaps?.hasAny) await runner.gaps.update();
     const states = [...(await runner.states.all(this.partitions)).values()];
     const [watermarks, lists] = [new Map<number, number>(), new Map<number, StepNotes>()];
     const records = new Map<number, ReadRecord>();
@@ -189,6 +190,8 @@ export class LiveDefinition {
           hasHadEvents: outlook !== null,
           latestMs: outlook?.latestMs,
           statelessRuns,
+          read: table.peek(READ_ENTRY),
+          missed: runner.gaps?.of(partition),
         },
         services.seams.clock.now(),
       );

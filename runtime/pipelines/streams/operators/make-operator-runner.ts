@@ -35,7 +35,7 @@ import { HeldClocks, type Hold, type Timers } from './held-clocks.ts';
 import { OperatorRunner } from './operator-runner.ts';
 import { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
-import type { StepThreads } from './runner-parts.ts';
+import type { RunnerParts, StepThreads } from './runner-parts.ts';
 import { StepReports } from './step-reports.ts';
 import { LocalSite } from './step-site.ts';
 import { TimeOrders } from './time-orders.ts';
@@ -57,6 +57,7 @@ interface OperatorParts {
   readonly countsLate?: () => boolean;
   /** Default: the operators run on this thread. */
   readonly threads?: StepThreads | undefined;
+  readonly gaps?: RunnerParts['gaps'];
   readonly wrap?: (operator: Operator) => Operator;
   /** Default: the pipeline was never reprocessed. */
   readonly replayClock?: ReplayClock | null;
@@ -143,6 +144,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     subscription,
     ranges: intake.scheduler.ranges,
     gathering: gatheringOf(parts, links, chain),
+    gaps: parts.gaps ?? null,
     discards,
     isSourceDown: parts.isSourceDown,
     orders: new TimeOrders({ links, site, countsLate: parts.countsLate ?? (() => false) }),

@@ -119,6 +119,10 @@ export class OperatorRunner implements HandlerRunner {
     return this.#parts.states;
   }
 
+  get gaps(): RunnerParts['gaps'] {
+    return this.#parts.gaps;
+  }
+
   get links(): RunnerParts['links'] {
     return this.#parts.links;
   }

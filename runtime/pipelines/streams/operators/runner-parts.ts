@@ -6,6 +6,7 @@ import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import type { CallsAhead } from '../calls/calls-ahead.ts';
+import type { InputGaps } from '../inputs/input-gaps.ts';
 import type { OperatorStates } from '../tables/operator-states.ts';
 import type { TableHost } from '../tables/table-host.ts';
 import type { BadResults } from './bad-results.ts';
@@ -35,6 +36,8 @@ export interface RunnerParts extends StepParts {
   /** Null unless it runs a definition. */
   readonly reports: StepReports | null;
   readonly states: OperatorStates;
+  /** Null unless it is a stream with a table. */
+  readonly gaps: InputGaps | null;
   readonly discards: Discards;
   /** See `roomCheckOf`. */
   readonly newRoomCheck: () => (key: string, text: string | null) => void;
@@ -61,11 +64,13 @@ export interface StepThreads {
 
 /** Null once the pipeline closes. */
 export async function statesOf(
-  { states }: RunnerParts,
+  { states, gaps }: RunnerParts,
   partitions: readonly number[] | 'all',
 ): Promise<ReadonlyMap<number, PartitionState> | null> {
   try {
-    return await (partitions === 'all' ? states.all() : states.of(partitions));
+    const loaded = await (partitions === 'all' ? states.all() : states.of(partitions));
+    if (gaps?.hasAny) await gaps.tell(loaded.values());
+    return loaded;
   } catch (error) {
     if (states.isClosed) return null;
     throw error;
