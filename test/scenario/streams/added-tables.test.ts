@@ -184,7 +184,7 @@ t('it waits if it could bring back an erased key, but not if the erase has remov
   assert.match(await findingsOf(app), /^lacks-past: p\/by-value .* bring back a key that you have erased/);
 });
 
-t('it waits if its new step also feeds an older table, and while its pipeline is paused', async () => {
+t('it waits while its pipeline is paused, and covers an older table that its new step feeds', async () => {
   let app = await feed(await site.deploy(defined(old)), at(1, 'a', 1));
   const shared: Build = (values) => {
     const renamed = values.scan(add, 0, { name: 'renamed' });
@@ -196,8 +196,8 @@ t('it waits if its new step also feeds an older table, and while its pipeline is
   assert.match(await findingsOf(app), 'its pipeline is paused');
   await app.resume('p');
   await feed(app, at(2, 'a', 2));
-  assert.equal([await marked(app, 'old'), await marked(app, 'sums')], [{ a: '2?' }, { a: 3 }]);
-  assert.match(await findingsOf(app), /^lacks-past: p\/new .* also change step old, which is older/);
+  assert.equal([await marked(app, 'old'), await marked(app, 'sums')], [{ a: 3 }, { a: 3 }]);
+  assert.equal([await marked(app, 'new'), await findingsOf(app)], [{ a: 3 }, '']);
 });
 
 t('an open dead letter does not hinder it, and its redrive counts once', async () => {
