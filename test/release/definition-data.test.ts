@@ -112,7 +112,7 @@ t('and from a backup of that release', async () => {
 
 t('a waiting value that is too large becomes a dead letter', async () => {
   const dataDir = mkdtempSync(join(directory.path, 'data'));
-  await writeOldData(OLD, dataDir, [saleOf('huge', 1, { region: 'huge', amount: 'x'.repeat(300_000) as never })]);
+  await writeOldData(OLD, dataDir, [saleOf('huge', 1, { region: 'huge', amount: 'x'.repeat(960_000) as never })]);
   const runtime = await upgraded(dataDir);
   const { letters } = await outcomeOf(runtime);
   assert.equal(letters, ['broken', 'huge']);

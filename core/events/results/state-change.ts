@@ -5,6 +5,7 @@ import { losslessJson } from '../../kit/lossless-json.ts';
 import { parseEntryChanges } from '../entries/entries.ts';
 import { isRecord } from '../envelope/envelope.ts';
 import { parseLabels } from '../labels/labels.ts';
+import { KEPT_BYTES_MAX } from '../state/kept-values.ts';
 import { KEY_RECORD_MAX, type KeyChange } from '../state/key-record.ts';
 import type { SetStateOptions, StateChange } from '../state/set-state.ts';
 import { checkKeyLength } from '../state/state-pages.ts';
@@ -27,7 +28,8 @@ export function stateChangeOf(key: string, change: KeyChange, { ifState, raw }: 
   if (!onlyDeletes) checkKeyLength(key);
   losslessJson({ state }, 'state and timers', 'plain data');
   const text = losslessJson({ state, timers, ifState }, 'state and timers');
-  if (text.length > 2 * KEY_RECORD_MAX + 100)
+  // An import may bring a kept value, which can be larger. Its commit has the exact limit.
+  if (text.length > (raw === true ? KEPT_BYTES_MAX : 2 * KEY_RECORD_MAX) + 100)
     throw new RangeError(`the state and timers of one key may take ${KEY_RECORD_MAX} characters`);
   parseEntryChanges(entries, 'plain data', ENTRIES_BYTES_MAX);
   parseLabels(labels ?? null);

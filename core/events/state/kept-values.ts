@@ -13,7 +13,7 @@
 import { isoTime } from '../../kit/iso-time.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { KeyRange } from '../store/ordered-store.ts';
-import { KEY_RECORD_MAX, keyRecordText } from './key-record.ts';
+import { keyRecordText } from './key-record.ts';
 import { PARTIAL_LABELS } from './partial-mark.ts';
 import { KEY_NOTE_KINDS, keyInNoteName, keyNoteRange, type StoreRecord } from './record-format.ts';
 
@@ -29,11 +29,18 @@ export const FORWARDED_NOTES = { from: 'f/', before: 'f0', limit: Infinity } as 
 /** Where processes share the pipeline: the number of partitions among which a new key finds its home. */
 export const HOMES_NOTE = 'kept-homes';
 
+/** The lists of one window. The window is one record of the state, and Kafka takes a megabyte by default. */
+export const LISTS_BYTES_MAX = 900_000;
+/** A kept value's record. It has room for a result with such lists, so `collect` refuses a small event before `keep` refuses a large result. */
+export const KEPT_BYTES_MAX = LISTS_BYTES_MAX + 50_000;
 /** Room for the rest of a key record. */
 export const RECORD_CHARS = 100;
 
 /** The longest JSON of a character. */
 const ESCAPED_CHARS = 6;
+/** The most for one UTF-16 unit. */
+const UTF_8_BYTES = 3;
+const NONE = [] as const;
 const NUMBER_DIGITS = 8;
 const NUMBER_CHARS_MAX = 25;
 const TABLE_LEAD = '\uffff'.repeat(4);
@@ -47,6 +54,8 @@ export interface KeptTableOutline {
   /** '' for the unnamed one. */
   readonly name: string;
   readonly hasHistory: boolean;
+  /** Set if its values come from the totals of a `scan`. */
+  readonly hasTotals?: true;
   /** Only for a history of days or months that are not in UTC. Null if each value brings its zone. */
   readonly timezone?: string | null;
 }
@@ -135,9 +144,14 @@ export function tableLeadsIn(records: TableSearch): ReadonlySet<string> {
 /** The text of a key record. Null deletes it. @throws RangeError if it is too large */
 export function keptText({ value, rankMs, partial }: KeptState & Pick<KeptValue, 'partial'>): string | null {
   if (value === null) return null;
-  if (partial !== true) return keyRecordText({ state: { value, rankMs }, timers: [], dead: [] });
-  // An export has only the state.
-  return keyRecordText({ state: { value, rankMs, partial }, timers: [], dead: [], labels: PARTIAL_LABELS });
+  // An export has only the state, so that has the mark too.
+  const record =
+    partial === true
+      ? { state: { value, rankMs, partial }, timers: NONE, dead: NONE, labels: PARTIAL_LABELS }
+      : { state: { value, rankMs }, timers: NONE, dead: NONE };
+  const text = keyRecordText(record, undefined, Infinity) as string;
+  if (UTF_8_BYTES * text.length <= KEPT_BYTES_MAX || Buffer.byteLength(text) <= KEPT_BYTES_MAX) return text;
+  throw new RangeError(`it takes ${Buffer.byteLength(text)} bytes, more than ${KEPT_BYTES_MAX}`);
 }
 
 /** At least the length of the JSON of a number, a boolean or null. It is tight for counters, so that a list of them is not encoded for each event. */
@@ -158,9 +172,9 @@ export function charsMaxOf(value: unknown): number {
   return chars;
 }
 
-/** Whether a value whose JSON has up to so many characters may not fit into its record. */
+/** Whether a value whose JSON has up to so many bytes may not fit into its record. `charsMaxOf` bounds those too. */
 export function mayBeTooLarge(charsMax: number): boolean {
-  return RECORD_CHARS + charsMax > KEY_RECORD_MAX;
+  return RECORD_CHARS + charsMax > KEPT_BYTES_MAX;
 }
 
 /** The rank in such a text, without parsing its value. */

@@ -51,7 +51,7 @@ export class EarlierResults {
   add(item: Item, state: StateStore): void {
     const [{ key, rankMs, value }, fromMs] = [item, this.#lowestRankOf(item)];
     // The table refuses it too.
-    if (mayBeTooLarge(charsMaxOf(value)) && mayBeTooLarge(JSON.stringify(value).length)) return;
+    if (mayBeTooLarge(charsMaxOf(value)) && mayBeTooLarge(Buffer.byteLength(JSON.stringify(value)))) return;
     if (fromMs < rankMs) forget(state, key, fromMs, rankMs - 1);
     const name = nameOf(key, rankMs);
     if (state.get(name) === undefined) state.put(SETTLING.nameOf(rankMs, key), 0);

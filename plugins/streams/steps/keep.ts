@@ -67,7 +67,12 @@ export const keep = {
     const fallsBack = origin?.kind === 'window' && origin.isFiltered;
     return {
       name,
-      table: { name: name ?? '', hasHistory: history !== null, ...(history !== null && zoneOf(origin)) },
+      table: {
+        name: name ?? '',
+        hasHistory: history !== null,
+        ...(history !== null && zoneOf(origin)),
+        ...(origin?.kind === 'scan' && { hasTotals: true }),
+      },
       keeps: { historyMs, ttlMs },
       hasState: ttlMs !== null || history !== null || fallsBack,
       create(setup) {

@@ -50,7 +50,7 @@ export interface Definition {
   /** Its entry in `pipelines`. */
   readonly settings: { readonly handling: Readonly<Record<string, unknown>> };
   /** What it keeps, by the names that `stateOf` takes. */
-  readonly tables: readonly { readonly name: string; readonly hasHistory: boolean }[];
+  readonly tables: readonly { readonly name: string; readonly hasHistory: boolean; readonly hasTotals: boolean }[];
   /** Its values have to meet, so they have one order. */
   readonly isMerged: boolean;
   /** It runs separately for each of several partitions. */
@@ -119,7 +119,11 @@ function drawDefinition(dice: Prng, name: string, { isKilled, hasThreads }: Fram
       drawEvents(dice, { ...input, ...shared, isInOrder: idles || rowTopics.includes(input.topic) }, round);
     return Object.fromEntries(inputs.map((input) => [input.topic, eventsOf(input)]));
   });
-  const tables = kept.map((one) => ({ name: one.name ? `${name}/${one.name}` : name, hasHistory: 'historyMs' in one }));
+  const tables = kept.map((one) => ({
+    name: one.name ? `${name}/${one.name}` : name,
+    hasHistory: 'historyMs' in one,
+    hasTotals: one.hasTotals,
+  }));
   const threadCount = () => (hasThreads ? dice.pick([0, 1, 2, 2]) : 0);
   const threads = [threadCount(), threadCount()] as const;
   const definition = { name, unitMs, size, threads, inputs, steps, settings, tables, isMerged, isSpread, blocks };
@@ -204,9 +208,12 @@ function drawMove(dice: Prng, { tables, hasClock, isSpread, unitMs }: Cast, nowM
   // Whether a deletion has left its mark depends on the order of the partitions, and would show once the key is empty.
   const state = dice.pick([{ set: dice.below(100) }, 'set', isSpread ? 0 : null]);
   const key = dice.pick([...KEYS, 'other']);
-  const sets = tables.slice(0, 2).map(({ name }): Move => ({ type: 'setState', table: name, key, state }));
   const advance: Move = { type: 'advanceTime', timeMs: nowMs + dice.between(-2, 2) * unitMs };
   const redrive: Move = { type: 'redrive', choice: dice.below(1000), isRepaired: dice.chance(0.8) };
+  // The table of a `scan` refuses it.
+  const sets = tables
+    .slice(0, 2)
+    .map(({ name, hasTotals }): Move => (hasTotals ? redrive : { type: 'setState', table: name, key, state }));
   return dice.pick([redrive, redrive, ...sets, ...(hasClock ? [advance] : [])]);
 }
 

@@ -4,7 +4,7 @@ import type { Prng } from '../../simulation/prng.ts';
 import { Arguments, type Outline, someOf } from './random-arguments.ts';
 import { drawEnds, type Kept } from './random-ends.ts';
 import type { Reference, Step } from './steps.ts';
-import { hasState, isRekeyed, regroups, type Stream, unreadIn, upTo, valuesUpTo } from './streams.ts';
+import { hasState, isRekeyed, originOf, regroups, type Stream, unreadIn, upTo, valuesUpTo } from './streams.ts';
 import { givesWrongTables } from './wrong-tables.ts';
 
 /** Results grow by a factor in each join or hopping window. */
@@ -24,7 +24,7 @@ export interface DrawnSteps {
   /** The totals of a `groupBy` are rows of a `lookup`. */
   readonly groupsRows: boolean;
   readonly hasClock: boolean;
-  readonly kept: readonly Kept['options'][];
+  readonly kept: readonly (Kept['options'] & { readonly hasTotals: boolean })[];
 }
 
 /** Their results for different keys can have the same time. */
@@ -220,7 +220,7 @@ function drawAnySteps(dice: Prng, outline: Outline): DrawnSteps {
     rowTopics: outline.sources.flatMap(({ topic }, at) => (givesRows(open, at) ? topic : [])),
     groupsRows: rows.some(({ kind }) => kind === 'groupBy'),
     hasClock: kept.length > 0 || open.some(hasState),
-    kept: kept.map(({ options }) => options),
+    kept: kept.map(({ stream, options }) => ({ ...options, hasTotals: originOf(stream).kind === 'scan' })),
   };
 }
 

@@ -24,6 +24,12 @@ const defined = (...builds: readonly Build[]) =>
   });
 const old: Build = (values) => values.scan(add, 0, { name: 'old-sum' }).keep({ name: 'old' });
 const sums: Build = (values) => values.scan(add, 0, { name: 'sum' }).keep({ name: 'sums' });
+/** The table of a `scan` itself refuses `setState`. */
+const editable: Build = (values) =>
+  values
+    .scan(add, 0, { name: 'sum' })
+    .flatMap((sum) => [sum])
+    .keep({ name: 'sums' });
 const copies: Build = (values) => values.to('out');
 const tens: Build = (values) =>
   values
@@ -123,11 +129,11 @@ for (const [name, rolledBack] of [
   });
 
 t('a table that returns keeps its imported values, and waits for the command', async () => {
-  const before = await feed(await site.deploy(defined(old, sums)), at(1, 'a', 1));
+  const before = await feed(await site.deploy(defined(old, editable)), at(1, 'a', 1));
   for await (const { state } of before.states('p/sums', { raw: true, prefix: 'a' }))
     await before.setState('p/sums', 'imported', { state }, { raw: true });
   await feed(await site.deploy(defined(old)), at(2, 'a', 2));
-  const app = await feed(await site.deploy(defined(old, sums)));
+  const app = await feed(await site.deploy(defined(old, editable)));
   assert.is(await app.stateOf('p/sums', 'imported'), 1);
   assert.match(JSON.stringify((await app.status()).findings), 'you have imported values');
 });
@@ -285,7 +291,7 @@ t('it leaves a value from setState, and deletes one that only the partial state 
   const small: Build = (values) =>
     values
       .scan(add, 0, { name: 'small-sum' })
-      .filter((sum) => sum < 5, { deletes: false })
+      .flatMap((sum) => (sum < 5 ? [sum] : []))
       .keep({ name: 'small' });
   const waiting = definePipeline('p', (from) => {
     old(from(numbers));
@@ -312,7 +318,7 @@ for (const [what, state, raw, expected, finding] of [
       return await replace.apply(this, call);
     };
     try {
-      await site.reload(defined(old, sums));
+      await site.reload(defined(old, editable));
       await feed(before);
     } finally {
       KeptRecords.prototype.replace = replace;

@@ -153,7 +153,10 @@ t('an event that fails leaves no trace in its batch, and no function runs again 
 });
 
 t('a result that cannot be kept fails alone, and leaves the one before it', async () => {
-  const rules = { ...SUM, text: { by: 'last', of: (value: number) => 'x'.repeat(value === 3 ? 300_000 : 1) } } as const;
+  const rules = {
+    ...SUM,
+    text: { by: 'last', of: (value: number) => 'x'.repeat(value === 3 ? 1_000_000 : 1) },
+  } as const;
   const topology = await open(
     definePipeline('sums', (from) =>
       from(numbers).window(TEN_SECONDS, { early: true }).aggregate(rules).keep({ name: 'open' }),

@@ -21,7 +21,7 @@ let folders = 0;
 const texts = topicOf<string | null>('texts');
 const totals = definePipeline('totals', (from) => from(numbers).scan(add, 0).keep());
 const latest = definePipeline('latest', (from) => from(texts).to('copies').keep());
-const TOO_LARGE = 'x'.repeat(300_000);
+const TOO_LARGE = 'x'.repeat(1_000_000);
 
 async function inKit(options: Parameters<typeof testTopology>[0]): Promise<TestTopology> {
   const topology = await testTopology(options);
@@ -76,7 +76,7 @@ for (const propagator of ['log', 'memory']) {
     await topology.publish(texts, [at(1, 'a', 'small'), at(2, 'a', TOO_LARGE), at(3, 'b', 'other')]);
     assert.equal(await statesIn(topology, 'latest'), { a: 'small', b: 'other' });
     const [letter, second] = topology.deadLetters('latest');
-    assert.match(letter?.cause.message ?? '', /its value cannot be kept: .* more than 262144/);
+    assert.match(letter?.cause.message ?? '', /its value cannot be kept: .* more than 950000/);
     assert.is(second, undefined);
     const edited = { ...(letter?.event as { type: string }), data: 'shorter' };
     await topology.redrive('latest', { edited, limit: 1 });
@@ -109,6 +109,58 @@ t('setState works in a pause, checks ifState, and yields to any later value', as
   await topology.publish(texts, [at(1, 'a', 'one'), at(1, 'b', 'one')]);
   assert.equal(await statesIn(topology, 'latest'), { a: 'one', b: 'imported' });
 });
+
+t('the table of a scan refuses setState, which its next event would undo', async () => {
+  const doubled = definePipeline('doubled', (from) =>
+    from(numbers)
+      .scan(add, 0)
+      .map((total) => 2 * total)
+      .keep(),
+  );
+  const topology = await inKit({ handlers: [totals, doubled] });
+  await topology.publish(numbers, at(1, 'a', 5));
+  for (const name of ['totals', 'doubled']) {
+    for (const state of [0, null]) await assert.rejects(topology.setState(name, 'a', { state }), /totals of a scan/);
+    await assert.rejects(topology.setState(name, 'b', { state: { value: 1, rankMs: 0 } }, { raw: true }), /scan/);
+  }
+  assert.equal([await statesIn(topology, 'totals'), await statesIn(topology, 'doubled')], [{ a: 5 }, { a: 10 }]);
+});
+
+for (const [what, char, bytes] of [
+  ['ASCII', 'x', 1],
+  ['Chinese', '語', 3],
+] as const)
+  t(`a full list of ${what} texts is kept and can be imported, and only the events beyond it fail`, async () => {
+    const lists = definePipeline('lists', (from) =>
+      from(texts)
+        .window({ days: {} }, { early: true })
+        .aggregate({ all: { by: 'collect', of: (text) => text } })
+        .keep({ historyMs: 86_400_000 }),
+    );
+    const app = await open(lists);
+    const text = char.repeat(99_000 / bytes);
+    await app.publish(
+      texts,
+      Array.from({ length: 11 }, (_, second) => at(second, 'a', text)),
+    );
+    await app.catchUp('lists');
+    for await (const { state } of app.states('lists', { raw: true, prefix: 'a' }))
+      await app.setState('lists', 'copy', { state }, { raw: true });
+    const kept = [
+      await app.stateOf(lists, 'a'),
+      await app.stateOf(lists, 'copy'),
+      ...(await app.historyOf(lists, 'a')),
+    ];
+    assert.equal(
+      kept.map((one) => one?.all.length),
+      [9, 9, 9],
+    );
+    const letters = await app.deadLetters('lists');
+    assert.equal(
+      letters.map(({ event }) => (event as { data: unknown }).data === text),
+      [true, true],
+    );
+  });
 
 t('the timeline has each value under its kept key, and a request resolves once its value is kept', async () => {
   const byParity = definePipeline('parity', (from) =>

@@ -70,24 +70,24 @@ for (const propagator of ['log', 'memory']) {
     topology.stateOf$(totals, 'a').subscribe((total) => seen.key?.push(String(total)));
     await topology.publish(numbers, at(1, 'a', 1));
     await topology.publish(numbers, [at(2, 'a', 2), at(3, 'b', 7)]);
-    await topology.setState(totals, 'c', { state: 9 });
+    await topology.publish(numbers, at(3, 'c', 9));
     assert.equal(
       [totals, await topology.stateOf(site, 'a'), await topology.stateOf(totals, 'a')],
       ['site/totals', 2, 3],
     );
-    assert.equal(await statesIn(topology, 'site'), { a: 2, b: 7 });
+    assert.equal(await statesIn(topology, 'site'), { a: 2, b: 7, c: 9 });
     assert.equal(await statesIn(topology, 'site', { prefix: '\uffff' }), {});
     assert.equal(await statesIn(topology, 'site/totals'), { a: 3, b: 7, c: 9 });
     assert.equal(await statesIn(topology, totals, { after: 'a', limit: 1 }), { b: 7 });
     assert.equal(await statesIn(topology, totals, { prefix: 'c' }), { c: 9 });
     assert.equal(seen, {
-      site: ['a=1', 'a=2', 'b=7'],
+      site: ['a=1', 'a=2', 'b=7', 'c=9'],
       [totals]: ['a=1', 'a=3', 'b=7', 'c=9'],
       key: ['undefined', '1', '3'],
     });
     const { steps = [] } = await topology.statusOf('site');
     const sizes = steps.filter(({ kind }) => kind === 'keep').map(({ name, state }) => `${name} ${state?.entries}`);
-    assert.equal(sizes, ['keep 2', 'totals 3', 'tens 4']);
+    assert.equal(sizes, ['keep 3', 'totals 3', 'tens 6']);
   });
 }
 
@@ -199,7 +199,7 @@ t('a redriven early result leaves the final one, null removes a window, and ttlM
       .aggregate(SUM)
       .map(({ sum }) => {
         if (sum === 1 && fails) throw new Error('not now');
-        return sum > 1000 ? 'x'.repeat(300_000) : sum || null;
+        return sum > 1000 ? 'x'.repeat(1_000_000) : sum || null;
       })
       .keep({ historyMs: 600_000, ttlMs: 30_000 }),
   );
@@ -330,9 +330,9 @@ t('on Kafka, each worker, a web process and one without the definition read tabl
     assert.equal(await statesIn(app, totals), { a: 33, b: 7 });
   }
   const seen: unknown[] = [];
-  web.stateOf$(totals, 'b').subscribe((total) => seen.push(total));
+  web.stateOf$('site', 'b').subscribe((value) => seen.push(value));
   await eventually(() => seen.includes(7));
-  await web.setState(totals, 'b', { state: 8 });
+  await web.setState('site', 'b', { state: 8 });
   await eventually(() => seen.includes(8));
   await workers[1].erase('a');
   assert.equal([await web.historyOf(tens, 'a'), await statesIn(web, tens)], [[], { b: 7 }]);

@@ -116,7 +116,7 @@ t('add changes no constant that it has put into the total, or returned', async (
 
 t('a total that grows too large to keep leaves the last one that fits', async () => {
   const add = (total: Total, value: number): Total => {
-    total.seen.push(value === 3 ? 'x'.repeat(300_000) : value);
+    total.seen.push(value === 3 ? 'x'.repeat(1_000_000) : value);
     return total;
   };
   await run(keeping(add), [1, 2, 3]);
@@ -127,7 +127,7 @@ t('add runs once for each value, also if one event has several and the total may
   const calls: number[] = [];
   const add = (total: Total, value: number): Total => {
     calls.push(value);
-    total.seen = ['x'.repeat(value === 5 ? 300_000 : 100_000), value];
+    total.seen = ['x'.repeat(value === 5 ? 1_000_000 : 400_000), value];
     return total;
   };
   const totals = definePipeline('totals', (from) =>

@@ -202,7 +202,7 @@ export class KeyOperations {
     const checked = stateChangeOf(key, change, options);
     const { outline, pipeline: name } = this.tableOf(pipeline);
     if (outline === null) await this.#ask(pipeline, key, setEventOf(key, checked));
-    else await setKept(this.#running, name, { table: outline.name, key }, checked);
+    else await setKept(this.#running, name, { table: outline, key }, checked);
   }
 
   /** See `Runtime.commandRun`. */
