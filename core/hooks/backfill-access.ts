@@ -7,6 +7,7 @@ import type { StepNotes } from '../events/backfill/step-notes.ts';
 import type { StateTable } from '../events/operators/state-table.ts';
 import type { NameRange } from '../events/operators/table-edit.ts';
 import type { MergedInput } from './merge-access.ts';
+import type { OperatorLink } from './operator-host.ts';
 
 /** How one partition goes over to the state of a backfill. */
 export interface SwitchPlan {
@@ -25,6 +26,8 @@ export interface WantedSwitch {
 
 export interface ShadowSteps<Operator> {
   readonly operator: Operator;
+  /** In an rc file: the operators that its events pass first. They have no state. */
+  readonly before?: readonly OperatorLink[];
   /** Tells the steps in a new table which events they will lack. */
   prepare(table: StateTable): void;
   /** Makes the steps whose state it replaces mark all later results that reach back to this event time. */
@@ -61,6 +64,8 @@ export interface StoredRows {
 export interface BackfillRecipe<Context, Operator> {
   readonly graph: StepGraph;
   readonly isMerged: boolean;
+  /** Why its tables cannot be computed again. Absent if they can. */
+  readonly obstacle?: string;
   readonly aheadMs: number;
   readonly outOfOrderMs: number;
   /** How to put its inputs in order. */

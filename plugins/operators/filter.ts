@@ -4,13 +4,15 @@
  *     { "use": "filter", "options": { "where": { "part": "data.celsius", "above": 30 } } }
  */
 
-import { condition, defineOperator, fields, optional, text } from 'threadkeeper/plugin';
+import { condition, defineOperator, fields, flag, optional, text } from 'threadkeeper/plugin';
 
 const options = fields({
   /** The condition. */
   where: condition(),
   /** Topic for the other events. By default, they are dropped. */
   otherwise: optional(text()),
+  /** Right before `keep` or `groupBy`: whether an event that it drops [deletes its key's row](live-tables.md#filters-before-a-table). */
+  deletes: optional(flag()),
 });
 
 export default defineOperator({

@@ -1,6 +1,6 @@
 /** `definePipeline`: turns a function that chains steps into a plugin, with an outline from which the configuration makes its pipeline. */
 
-import { messageOf, type StepFlow } from 'threadkeeper/plugin';
+import { messageOf, type Operator, type StepFlow, type StepRecipe } from 'threadkeeper/plugin';
 import { mergedTopicOf, STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
 import { checkOptionNames } from '../../core/kit/option-names.ts';
 import { tableNameOf } from '../../core/kit/table-names.ts';
@@ -48,13 +48,12 @@ export function definePipeline<Streams extends Built>(
     );
   const graph = checkedGraph(name, build);
   const steps = describeSteps(graph);
-  const [stepOptions, stepSummaries] = [stepOptionsOf(graph), stepSummariesOf(graph, name)];
   const { inputs, isMerged, keeps, nodes } = graph;
   const flow = flowOf(graph);
   const outputs = [...new Set(flow.outputs?.flatMap(({ topic }) => topic ?? []))];
   const tables = nodes.flatMap(({ plan }) => plan.table ?? []);
   // Once it has merged, it goes on merging until a reprocess.
-  const asItRuns = (merges: boolean): Graph => (merges && !isMerged ? { ...graph, isMerged: true } : graph);
+  const recipe = stepsRecipe(name, graph, (merges) => (merges && !isMerged ? { ...graph, isMerged: true } : graph));
   const definition: PipelineDefinition & Tables<never> = {
     name,
     kept(table) {
@@ -68,26 +67,31 @@ export function definePipeline<Streams extends Built>(
     ...(file !== undefined && { handlerFile: String(file) }),
     functions: nodes.map(({ checksums }) => checksums[1]),
     apply({ hooks }) {
-      hooks.operator.for(name).tap(() => ({
-        options: STEPS_OPTIONS,
-        storedName: STEPS_OPERATOR,
-        keepsValues: true,
-        keptTables: tables,
-        stepThreads: threads,
-        stepLines: steps,
-        hasCalls: nodes.some(({ kind }) => kind === 'mapAsync'),
-        stepOptions,
-        stepSummaries,
-        backfill: (merges) => backfillRecipe(asItRuns(merges)),
-        stateless: graph.clock === null,
-        flow: () => flow,
-        create: (_, context) => operatorOf(asItRuns(context.topic === mergedTopicOf(context.pipeline)), context),
-      }));
+      hooks.operator
+        .for(name)
+        .tap(() => ({ ...recipe, options: STEPS_OPTIONS, stepThreads: threads, flow: () => flow }));
       hooks.generator.for(isMerged ? name : mergedTopicOf(name)).tap(() => inputsRecipe(graph));
     },
   };
   // The compiler has derived these types from the steps.
   return definition as DefinedPipeline<KeptIn<Streams>>;
+}
+
+/** @param asItRuns  gets whether its pipeline merges */
+export function stepsRecipe(name: string, graph: Graph, asItRuns: (merges: boolean) => Graph) {
+  const { nodes, clock } = graph;
+  return {
+    storedName: STEPS_OPERATOR,
+    keepsValues: true,
+    keptTables: nodes.flatMap(({ plan }) => plan.table ?? []),
+    stepLines: describeSteps(graph),
+    hasCalls: nodes.some(({ kind }) => kind === 'mapAsync'),
+    stepOptions: stepOptionsOf(graph),
+    stepSummaries: stepSummariesOf(graph, name),
+    backfill: (merges) => backfillRecipe(asItRuns(merges)),
+    stateless: clock === null,
+    create: (_, context) => operatorOf(asItRuns(context.topic === mergedTopicOf(context.pipeline)), context),
+  } satisfies StepRecipe<Operator>;
 }
 
 function checkedGraph(name: string, build: (from: From) => unknown): Graph {

@@ -10,6 +10,7 @@ import { keep } from './steps/keep.ts';
 import { combineLatest } from './steps/latest.ts';
 import { lookup } from './steps/lookup.ts';
 import { mapAsync } from './steps/map-async.ts';
+import { operator } from './steps/operator.ts';
 import { processStep } from './steps/process.ts';
 import { scan } from './steps/scan.ts';
 import { sliding } from './steps/sliding.ts';
@@ -20,7 +21,7 @@ import type { Stream } from './types.ts';
 
 export type Method = Exclude<keyof Stream<unknown>, '~types'>;
 /** A sliding window shares no entries with the other windows, so it is a kind of its own. */
-export type Kind = Method | 'from' | 'sliding';
+export type Kind = Method | 'from' | 'sliding' | 'operator';
 
 export const KINDS = {
   from,
@@ -42,6 +43,7 @@ export const KINDS = {
   process: processStep,
   to,
   keep,
+  operator,
 } satisfies Record<Kind, StepKind>;
 
 export function kindOf(name: Kind): StepKind {

@@ -10,6 +10,7 @@
 import { isError, type OperatorOutput, type UnavailableError } from 'threadkeeper/plugin';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
 import type { StepCounts } from '../../core/events/operators/step-counts.ts';
+import { OperatorError } from '../../core/hooks/operator-host.ts';
 import { DefinitionStepError } from '../../core/hooks/step-error.ts';
 import { InvariantViolation, invariant } from '../../core/kit/assert.ts';
 import type { AtHand } from './at-hand.ts';
@@ -42,7 +43,7 @@ export function inStep<Value>(name: string, call: () => Value): Value {
 /** Errors of the engine stay as they are, because it acts on their class. So does that of a later step. */
 export function errorIn(name: string, cause: unknown): unknown {
   if (cause instanceof StateFullError || cause instanceof InvariantViolation) return cause;
-  if (cause instanceof DefinitionStepError) return cause;
+  if (cause instanceof DefinitionStepError || cause instanceof OperatorError) return cause;
   const error = new DefinitionStepError(name, cause);
   const { unavailable, retryAfterMs } = (cause ?? {}) as Partial<UnavailableError>;
   // A result waits for such a step (waiting-results.ts).
@@ -307,6 +308,7 @@ export class LinkedStep implements StepNode {
     const { node } = this;
     // It cannot wait if a later step changes the key: other values with the new key would overtake it.
     if (!node.isRekeyedLater && result.waitAlone?.(error) === true) return;
+    if (result.failed !== undefined) return void this.#atHand.outputs.push(result.failed(error));
     const event = letterOf(result, `${this.#atHand.pipeline}/${node.name}`);
     this.#atHand.outputs.push({ event, topic: null, failure: { error } });
   }

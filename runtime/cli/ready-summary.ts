@@ -5,6 +5,7 @@ import { flowOf } from '../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../core/events/plan/outline.ts';
 import type { RunningPorts } from '../app/assembly/parts/part.ts';
 import type { ReadyReport } from '../app/start/start-runtime.ts';
+import { mergedInputOf } from '../pipelines/base/config/merged-operators.ts';
 import type { Config, PipelineConfig, StepConfig } from '../pipelines/base/config/pipeline-config.ts';
 import { printable } from './base/printing.ts';
 
@@ -72,7 +73,9 @@ function firstQuery(pipelines: readonly PipelineConfig[], option: string): reado
 
 /** The page, and the screen of each definition that has live tables. */
 function pageRows(page: string, pipelines: readonly PipelineConfig[]): readonly SummaryLine[] {
-  const keeping = pipelines.filter((one) => definedSteps(one)?.some((step) => /^keep\b/.test(step)));
+  const keeping = pipelines.filter((one) =>
+    (definedSteps(one) ?? one.operators.map(({ use }) => use)).some((step) => /^keep\b/.test(step)),
+  );
   return [
     ['page', page],
     ...keeping.map(({ name }, index) => [index === 0 ? 'tables' : '', `${page}#/pipelines?name=${name}`] as const),
@@ -105,7 +108,9 @@ function stepsOf({ name, topic, generator, operators, handler, to }: PipelineCon
   if (defined !== null && (generator === null || generator.use === operators[0]?.use))
     return `${name}: ${defined.join(' → ')}`;
   const steps = [
-    generator === null ? `topic ${topic}` : `${generator.use}${addressOf(generator)}`,
+    generator === null || generator.isOfOperators
+      ? `topic ${mergedInputOf(generator) ?? topic}`
+      : `${generator.use}${addressOf(generator)}`,
     ...(defined ?? operators.map(({ use }) => use)),
     ...(handler === null ? [] : [handler.use]),
     ...(to === null ? [] : [`topic ${to}`]),

@@ -32,7 +32,7 @@ export function mergesCatalog(map: MapZnodes, eventLog: MemoryEventLog, seams: S
     ...NO_CATALOG,
     withStoredNames: (config) => withFormerMerges(config, lastEntries.get(map) ?? [], znodes),
     async check(config) {
-      const wanted = wantedBy(config).filter(({ isDefined }) => isDefined);
+      const wanted = wantedBy(config).filter(({ isDefined, hasOperators }) => isDefined || hasOperators);
       const { changes } = changeCatalog(lastEntries.get(map) ?? [], wanted);
       const joins = changes.flatMap((change) => joinIn(change, eventLog));
       const refusals = await Promise.all(joins.map((join) => joinRefusals(join, host)));

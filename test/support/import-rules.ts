@@ -107,12 +107,19 @@ const PIPELINES: ImportRule = {
   ...runtime('pipelines'),
   areas: [...events('store', ['shared', 'registry']).areas, 'runtime/pipelines/'],
 };
+const PIPELINE_RULES = inOrder(PIPELINES, PIPELINE_FOLDERS);
 const APP_RULES = inOrder(runtime('app'), APP_FOLDERS);
 
 /** Lets one file of the app import more than its folder may. */
 function appFile(name: string, ...more: string[]): ImportRule {
   const from = `runtime/app/${name}`;
   const rule = APP_RULES.find((candidate) => isWithin(from, candidate.from)) ?? runtime('app');
+  return { ...rule, from, areas: [...rule.areas, ...more] };
+}
+
+function pipelinesFile(name: string, ...more: string[]): ImportRule {
+  const from = `runtime/pipelines/${name}`;
+  const rule = PIPELINE_RULES.find((candidate) => isWithin(from, candidate.from)) ?? PIPELINES;
   return { ...rule, from, areas: [...rule.areas, ...more] };
 }
 
@@ -167,6 +174,7 @@ const OF_STREAMS = [
   'core/events/results/set-aside.ts',
   'core/hooks/backfill-access.ts',
   'core/hooks/merge-access.ts',
+  'core/hooks/operator-host.ts',
   'core/hooks/step-calls.ts',
   'core/hooks/step-error.ts',
   'core/kit/fields.ts',
@@ -240,7 +248,10 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
   { ...core('core/events/', ...upTo('client', 'core')), from: 'core/compat/' },
   { from: 'plugins/compat/', areas: [...RUNS, 'plugins/'], packages: ['rxjs'], node: true },
-  ...inOrder(PIPELINES, PIPELINE_FOLDERS),
+  // They make steps of the rc file's operators.
+  pipelinesFile('base/config/compiled-operators.ts', 'plugins/streams/rc/'),
+  pipelinesFile('streams/operators/links.ts', 'plugins/streams/rc/'),
+  ...PIPELINE_RULES,
   runtime('tables'),
   events('registry', ['shared']),
   events('store', []),

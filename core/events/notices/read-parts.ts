@@ -15,6 +15,7 @@ export const READ_PARTS = new Map<string, (options: Options) => readonly ReadPar
   ['dedupe', ({ by }) => named(by)],
   ['filter', ({ where }) => tested(where)],
   ['join', ({ left, right, by }) => [...tested(left), ...tested(right), ...named(by)]],
+  ['keyBy', ({ by }) => named(by)],
   ['lookup', ({ table, by }) => [...tested(table), ...named(by)]],
   ['map', ({ subject, key, time, data }) => named(subject, key, time, Object.values(propertiesOf(data)))],
   ['route', ({ rules }) => [rules].flat().flatMap((rule) => tested(propertiesOf(rule).where))],

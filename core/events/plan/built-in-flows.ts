@@ -8,11 +8,17 @@ import type { StepFlow, StepOutput } from './step-flow.ts';
 
 type Options = Readonly<Record<string, unknown>>;
 
+/** They have the clock of a stream. */
+const OF_TABLES = { isHeld: true, idleMs: null, keepsTime: true };
+
 export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['dedupe', deduping],
   ['filter', ({ otherwise }) => ({ outputs: outputs(otherwise, 'otherwise', 'filtered'), keepsTime: true })],
   ['forward', ({ topic }) => ({ outputs: outputs(topic, 'topic', 'all') })],
+  ['groupBy', () => ({ ...OF_TABLES, reshapes: true, rekeys: true })],
   ['join', timed],
+  ['keep', () => ({ ...OF_TABLES, passesAll: true })],
+  ['keyBy', () => ({ passesAll: true, rekeys: true, keepsTime: true })],
   ['lookup', (options) => ({ ...discarding(options), passesAll: true })],
   ['map', mapping],
   ['route', routing],

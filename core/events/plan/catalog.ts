@@ -70,6 +70,8 @@ export interface WantedPipeline extends Place {
   readonly isMerged?: boolean | undefined;
   /** It is from `definePipeline`. */
   readonly isDefined?: boolean | undefined;
+  /** It has the operators of an rc file, which may merge too. */
+  readonly hasOperators?: boolean | undefined;
   readonly isReader: boolean;
   readonly hasGenerator?: boolean | undefined;
   /** Of its names in Kafka. */

@@ -14,6 +14,8 @@ export interface StepShape {
   readonly options: unknown;
   /** The plugin itself, if a program passed it in its configuration. */
   readonly inline?: unknown;
+  /** The generator merges the partitions for the pipeline's operators, and the user has not written it. */
+  readonly isOfOperators?: true;
   /** What its plugin declares, once that is loaded. */
   readonly flow?: StepFlow;
 }

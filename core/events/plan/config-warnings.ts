@@ -141,7 +141,7 @@ function withoutOutput(pipelines: readonly PipelineShape[]): readonly ConfigWarn
   return pipelines.flatMap((pipeline, index): ConfigWarning[] => {
     if (pipeline.operators.length === 0 || pipeline.handler !== null || outputsOf(pipeline).length > 0) return [];
     // Each of its branches ends in `to` or `keep`.
-    if (definedSteps(pipeline) !== null) return [];
+    if (definedSteps(pipeline) !== null || pipeline.operators.at(-1)?.use === 'keep') return [];
     const message = 'the output of these operators has no destination: set a topic in `to`, or add a handler';
     // An operator of the user may do its work itself.
     const isBuiltIn = ({ use, inline, flow }: StepShape) => (inline ?? flow) === undefined && BUILT_IN_FLOWS.has(use);

@@ -186,7 +186,7 @@ function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch
   // Its merge continues where it has stopped, and its tables become one.
   if (wanted.isMerged === true && old.topic !== merged) return [];
   if (isUnusedMerge(wanted, old, merged)) return [];
-  if (wanted.isDefined === true && old.topic === merged) {
+  if ((wanted.isDefined || wanted.hasOperators) && old.topic === merged) {
     const problem = `pipeline ${name} no longer reads all partitions in one process, and would read events of topic ${topic} again`;
     const then = operatorKeys > 0 ? `run "threadkeeper events reprocess ${name}"` : 'accept the repeated results';
     return [{ ...found, problem, fix: `Take the deploy back, or deploy once with "strict": false, and ${then}` }];
@@ -203,7 +203,7 @@ function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch
 
 /** A blocked stream has handled nothing of its merged topic. If you take that deploy back, its input still has all those events. */
 function isUnusedMerge(wanted: WantedPipeline | null, { topic, left }: EarlierPlace, merged: string): boolean {
-  return wanted?.isDefined === true && topic === merged && left?.hasRead === false;
+  return (wanted?.isDefined === true || wanted?.hasOperators === true) && topic === merged && left?.hasRead === false;
 }
 
 function leftBehind({ after, wanted }: CatalogChange): readonly Mismatch[] {

@@ -36,12 +36,13 @@ export function definedSteps(pipeline: unknown): readonly string[] | null {
   return Array.isArray(pipelineSteps) ? pipelineSteps : null;
 }
 
-/** Whether the pipeline is from a definition, and reads its own merged topic. After a rename, that has its stored name. */
+/** Whether the pipeline's steps or operators read its own merged topic. After a rename, that has its stored name. */
 export function isMergedDefinition(
   pipeline: Partial<Readonly<Record<'name' | 'storedName' | 'topic', string>>>,
 ): boolean {
   const { name = '', storedName = name, topic } = pipeline;
-  return (topic === mergedTopicOf(name) || topic === mergedTopicOf(storedName)) && definedSteps(pipeline) !== null;
+  if (topic !== mergedTopicOf(name) && topic !== mergedTopicOf(storedName)) return false;
+  return definedSteps(pipeline) !== null || propertiesOf(propertiesOf(pipeline).generator).isOfOperators === true;
 }
 
 /** The stored names of the definitions that merge this topic. */

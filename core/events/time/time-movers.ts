@@ -14,10 +14,10 @@ export class TimeMovers {
   #movers = new WeakMap<StateTable, { mover: NamedEvent }>();
 
   /** Call it after an operator has got the event. @param beforeMs  the clock's newest time before that */
-  note(table: StateTable, beforeMs: number, event: CloudEvent, nowMs: number): void {
+  note(table: StateTable, beforeMs: number, event: Pick<CloudEvent, 'id'>, key: string | null, nowMs: number): void {
     const timeMs = newestMsIn(table);
     if (timeMs === beforeMs) return;
-    const mover = named(event, timeMs, table, nowMs);
+    const mover = { id: event.id, key, timeMs, arrivedMs: table.limits.storedMs ?? nowMs };
     const known = this.#movers.get(table);
     if (known === undefined) this.#movers.set(table, { mover });
     else known.mover = mover;
@@ -28,7 +28,8 @@ export class TimeMovers {
     if (outlook === null) return undefined;
     const { newestMs, outOfOrderMs, idleMs, freeMs: watermarkMs } = outlook;
     const { mover = null } = this.#movers.get(table) ?? {};
-    const late = named(event, eventTimeMs(event, nowMs), table, nowMs);
+    const arrivedMs = table.limits.storedMs ?? nowMs;
+    const late = { id: event.id, key: keyOf(event), timeMs: eventTimeMs(event, nowMs), arrivedMs };
     const isAdvanced = table.limits.advancedMs > late.timeMs;
     // The event that it knows may have been undone.
     return {
@@ -46,8 +47,4 @@ export class TimeMovers {
   forgetKeys(): void {
     this.#movers = new WeakMap();
   }
-}
-
-function named(event: CloudEvent, timeMs: number, { limits }: StateTable, nowMs: number): NamedEvent {
-  return { id: event.id, key: keyOf(event), timeMs, arrivedMs: limits.storedMs ?? nowMs };
 }

@@ -174,7 +174,7 @@ function lateOutput(
   return { ...output, ...(discard && { discard: { ...discard, isExpected: late !== null } }) };
 }
 
-function groupOf(event: CloudEvent, by: string | null): string {
+export function groupOf(event: CloudEvent, by: string | null): string {
   const value = partOf(event, by ?? 'partitionkey');
   if (value === undefined || value === null) return '';
   return typeof value === 'object' ? JSON.stringify(value) : String(value);

@@ -133,7 +133,6 @@ export async function makeStreamRunner(
         checked,
         intake,
         countsLate: () => services.rounds.countsLate(config.storedName),
-        wrap: (operator) => threads?.standIn?.(operator) ?? operator,
         replayClock: replayClockOf(config, services),
         context: own,
         threads,

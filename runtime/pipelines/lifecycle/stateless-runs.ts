@@ -5,9 +5,11 @@
  * has the count that it has last seen: if that has risen, all steps and tables lack events.
  */
 
-import { isOperatorEntry } from '../../../core/events/operators/state-log.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { isOperatorEntry, readStateEvent } from '../../../core/events/operators/state-log.ts';
 import { CATALOG_PATH } from '../../../core/events/plan/catalog.ts';
 import { isSame } from '../../../core/events/plan/differences.ts';
+import { STEPS_OPERATOR } from '../../../core/events/plan/outline.ts';
 import { readStoreEvent } from '../../../core/events/state/record-format.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { jsonIn, updateJson } from '../../events/shared/znodes.ts';
@@ -32,12 +34,15 @@ const counts = new WeakMap<PipelineStore, number>();
 /** Call it before the steps handle an event. @returns the count */
 export async function noteRun({ config, operators }: CheckedPipeline, store: PipelineStore, services: Services) {
   const recipe = operators[0]?.recipe;
-  if (recipe?.backfill === undefined || store.kind !== 'durable') return 0;
+  if (recipe === undefined || store.kind !== 'durable') return 0;
+  // The operators of an rc file are such a version, until they get a table.
+  const isStateless = recipe.backfill === undefined || recipe.stateless === true;
   const { znodes, seams: time, closing: signal } = services;
   const read = (path: string) => retry(() => znodes.read(path), { time, signal });
   const path = `/threadkeeper/pipelines/${config.storedName}/stateless-runs`;
-  const now = { round: services.rounds.of(config.storedName) ?? '', isStateless: recipe.stateless === true };
+  const now = { round: services.rounds.of(config.storedName) ?? '', isStateless };
   const stored = jsonIn((await read(path))?.data ?? null);
+  if (recipe.backfill === undefined && notedIn(stored) === null) return 0;
   // A pipeline without the note may have run before, for example with a handler. Its state topic then tells.
   const mayBeOlder = notedIn(stored) === null && !now.isStateless;
   const wasStateless =
@@ -67,8 +72,12 @@ function notedIn(json: unknown): Noted | null {
   return typeof propertiesOf(json).count === 'number' ? (json as Noted) : null;
 }
 
+function isEntryOfSteps(event: CloudEvent): boolean {
+  return isOperatorEntry(event) && readStateEvent(event)?.operator === STEPS_OPERATOR;
+}
+
 async function hasState(store: PipelineStore, signal: AbortSignal): Promise<boolean> {
   for await (const events of (await store.topic.own.find())?.propagator.scan(signal) ?? [])
-    if (events.some((event) => isOperatorEntry(event) || readStoreEvent(event)?.type === 'key')) return true;
+    if (events.some((event) => isEntryOfSteps(event) || readStoreEvent(event)?.type === 'key')) return true;
   return false;
 }

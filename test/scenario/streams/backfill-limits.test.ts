@@ -62,7 +62,7 @@ t('it names what it cannot backfill, and refuses wrong options', async () => {
     defined((values) => values.keep({ name: 'last' })),
     { pipelines: [{ name: 'plain', topic: 'in', handler() {} }] },
   );
-  assert.match(await refusalOf(kit.backfill('plain')), 'it is not from definePipeline');
+  assert.match(await refusalOf(kit.backfill('plain')), 'it keeps no table');
   assert.match(await refusalOf(kit.backfill('p/lost')), 'no keep with the name lost. Choose one of: p/last');
   await refusalOf(kit.backfill('nobody'));
   await assert.rejects(kit.backfill('p', unchecked({ dryrun: true })), /backfill has no option "dryrun"/);

@@ -13,10 +13,10 @@ import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
+import { withMergedOperators, withOnePartition } from '../../../pipelines/base/config/merged-operators.ts';
 import type { Config, PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
 import { type Placement, placementPath } from '../../../pipelines/streams/growth/placement.ts';
-import { keepingAll } from '../../config/pipelines.ts';
 import { livePipelines } from './absent-pipelines.ts';
 
 const JOIN = 'merge';
@@ -35,7 +35,7 @@ export async function withFormerMerges(config: Config, entries: readonly Catalog
   for (const pipeline of config.pipelines) {
     const entry = entries.find((one) => hasName(one, pipeline.name) || hasName(one, pipeline.formerly ?? ''));
     // The merge takes the place of a generator.
-    const isSeparate = definedSteps(pipeline) !== null && pipeline.generator === null;
+    const isSeparate = pipeline.operators.length > 0 && pipeline.generator === null;
     if (isSeparate && entry !== undefined && (await hasMerged(entry, znodes)))
       result = merging(result, pipeline, entry);
   }
@@ -51,14 +51,22 @@ export async function hasMerged({ storedName, topic }: CatalogEntry, znodes: Eve
 }
 
 function merging(config: Config, pipeline: PipelineConfig, { place, earlier }: CatalogEntry): Config {
+  if (definedSteps(pipeline) === null) {
+    const { topic, propagator } = pipeline;
+    if (propagator.use !== (place ?? earlier.at(-1))?.propagator) return config;
+    return withMergedOperators(config, pipeline, config.topics[topic] ?? { key: 'propagator', propagator });
+  }
   const topic = mergedTopicOf(pipeline.name);
-  const known = [config.topics[topic]?.propagator, config.propagator ?? { use: 'log' }, pipeline.propagator];
+  const known = [
+    config.topics[topic]?.propagator,
+    config.propagator ?? { use: 'log', options: undefined },
+    pipeline.propagator,
+  ];
   const base = known.find((one) => one?.use === (place ?? earlier.at(-1))?.propagator);
   const [steps] = pipeline.operators;
   // The comparison then says what the change would leave behind.
   if (base === undefined || steps === undefined) return config;
-  const options = { ...propertiesOf(propertiesOf(base).options), partitions: 1 };
-  const propagator = keepingAll({ ...base, options });
+  const propagator = withOnePartition(base);
   const merged = { ...pipeline, topic, propagator, generator: { ...steps, options: undefined } };
   return {
     ...config,
@@ -116,7 +124,11 @@ export async function opsOfJoin({ change, from }: Join, znodes: EventZnodes) {
 /** The same for the definitions that end their merge: in a reprocess, or because a reload has failed. */
 export async function opsOfSeparations(changes: readonly CatalogChange[], znodes: EventZnodes) {
   const ending = changes.filter(({ before, after, wanted }) => {
-    return wanted?.isDefined && !wanted.isMerged && before?.topic === mergedTopicOf(after.storedName);
+    return (
+      (wanted?.isDefined || wanted?.hasOperators) &&
+      !wanted.isMerged &&
+      before?.topic === mergedTopicOf(after.storedName)
+    );
   });
   return (await Promise.all(ending.map(({ after }) => placing(after.storedName, {}, znodes)))).flat();
 }

@@ -388,8 +388,9 @@ export class PipelineCatalog implements CatalogAccess {
   /** For `config lint`. */
   async compare(written: readonly WantedPipeline[]): Promise<Comparison> {
     const { entries } = await readCatalog(this.#znodes);
-    const goesOnMerging = async ({ name, isDefined, hasGenerator }: WantedPipeline) => {
-      const entry = isDefined && !hasGenerator ? entries.find((one) => hasName(one, name)) : undefined;
+    const goesOnMerging = async ({ name, isDefined, hasOperators, hasGenerator }: WantedPipeline) => {
+      const entry =
+        (isDefined || hasOperators) && !hasGenerator ? entries.find((one) => hasName(one, name)) : undefined;
       return entry !== undefined && (await hasMerged(entry, this.#znodes));
     };
     const wanted = await Promise.all(

@@ -8,6 +8,7 @@
 import { formerTopicProblems } from '../../../../core/compat/keep-names.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import {
+  flowOf,
   handlerPipelineOf,
   neededTopics,
   outputsOf,
@@ -41,12 +42,13 @@ import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions, filledOptions } from '../plugins/check-options.ts';
 import { threadSourceOf } from '../plugins/handler-file.ts';
-import type { PluginSource } from '../plugins/plugin-code.ts';
+import { hasHandlerFile } from '../plugins/is-plugin.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
+import type { CheckedStep } from './checked-step.ts';
+import { compiledOperators, withOrderFor } from './compiled-operators.ts';
 import { acknowledgeProblems, mergeProblems } from './generator-problems.ts';
 import { configuredOf, withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
-import { isImportable } from './inline-plugin.ts';
 import {
   type Config,
   FILL_SECRETS,
@@ -63,24 +65,21 @@ import { unsendableIn } from './unsendable.ts';
 /** Only a warning: a call of the app in `create` works unless it is awaited, and nothing shows whether it is. */
 const OWN_CALL = 'If it awaits a call of its own app, remove that await: the call waits for the start';
 
-/** A step that can be created: its plugin, its recipe, its validated options. */
-export interface CheckedStep<Step> {
-  readonly name: string;
-  readonly plugin: string;
-  readonly recipe: StepRecipe<Step>;
-  readonly options: unknown;
-  /** Its options before the schema has read them, for a thread that checks them itself. */
-  readonly givenOptions?: unknown;
-  readonly flow?: StepFlow | undefined;
-  readonly source?: PluginSource | undefined;
-}
+export type { CheckedStep };
 
 export interface CheckedPipeline {
   readonly config: PipelineConfig;
   readonly generator: CheckedStep<Generator> | null;
   readonly propagator: CheckedStep<Propagator>;
+  /** As they run. In an rc file, one stream takes the place of those that make tables, and comes first. */
   readonly operators: readonly CheckedStep<Operator>[];
+  /** As the configuration lists them. Default: the same. */
+  readonly listed?: readonly CheckedStep<Operator>[];
   readonly handler: HandlerFactory | null;
+}
+
+export function listedOperatorsOf({ listed, operators }: CheckedPipeline): readonly CheckedStep<Operator>[] {
+  return listed ?? operators;
 }
 
 /** The tables of a definition's `keep`. */
@@ -225,14 +224,20 @@ async function checkPipeline(
   // A program may reload a copy of the running configuration, which has the schedules of the last definition.
   const from = pipeline.generator?.isOfHandler ? null : pipeline.generator;
   const { hooks } = loader;
-  const generator =
-    from === null ? null : await checkStep(options, hooks.generator, from, `${key}.generator`, problems);
+  const given = from === null ? null : await checkStep(options, hooks.generator, from, `${key}.generator`, problems);
   const propagator = await checkPropagator(by, `${key}.propagator`);
-  const operators: CheckedStep<Operator>[] = [];
+  const listed: CheckedStep<Operator>[] = [];
+  const known = problems.length;
   for (const [place, operator] of pipeline.operators.entries()) {
     const step = await checkStep(options, hooks.operator, operator, `${key}.operators[${place}]`, problems);
-    if (step !== null) operators.push(step);
+    if (step !== null) listed.push({ ...step, position: place });
   }
+  const isValid = problems.length === known && listed.length === pipeline.operators.length;
+  const operators = isValid
+    ? await compiledOperators(listed, pipeline, { origin: options.origin, key }, problems)
+    : listed;
+  const generator =
+    isValid && given !== null && from?.isOfOperators ? await withOrderFor(given, listed, pipeline) : given;
   const handler = to === null ? null : await checkHandler(options, to, { key: `${key}.handler`, pipeline }, problems);
   if (handler?.hasState === true && pipeline.operators.length > 0) {
     const expected = '"key": after operators, a handler with state needs the order of its keys';
@@ -255,7 +260,7 @@ async function checkPipeline(
   const applied =
     settings === null && source === pipeline.generator ? pipeline : { ...pipeline, ...settings, generator: source };
   if (propagator === null) return null;
-  const whole = { config: applied, generator: own?.step ?? generator, propagator, operators, handler };
+  const whole = { config: applied, generator: own?.step ?? generator, propagator, operators, listed, handler };
   for (const problem of [...(generator === null ? [] : acknowledgeProblems(whole)), ...threadProblems(whole)])
     problems.push({ ...problem, origin: options.origin, key: `${key}.${problem.key}` });
   return whole;
@@ -263,15 +268,19 @@ async function checkPipeline(
 
 function threadProblems(pipeline: CheckedPipeline): readonly Omit<ConfigProblem, 'origin'>[] {
   const { config } = pipeline;
-  if (definedSteps(config) === null) {
+  if (config.operators.length === 0) {
     const expected =
-      'nothing, because only a pipeline from definePipeline has it. A handler has handler.threads and handler.timeoutMs';
+      'nothing, because only a stream or a pipeline with operators has it. A handler has handler.threads and handler.timeoutMs';
     const keys = (['threads', 'stepTimeoutMs'] as const).filter((key) => config[key] !== undefined);
     return keys.map((key) => ({ key, expected, found: String(config[key]) }));
   }
   const threads = stepThreadsOf(pipeline);
-  if (threads === 0 || config.operators.every(isImportable)) return [];
-  const expected = `0, because no thread can import ${config.name}: pass { file: import.meta.url } to definePipeline, and export the stream`;
+  const inline = listedOperatorsOf(pipeline).find(({ source }) => source?.inline && !hasHandlerFile(source.inline));
+  if (threads === 0 || inline === undefined) return [];
+  const expected =
+    definedSteps(config) === null
+      ? `0, because no thread can import operator ${inline.name}: give the path of its module`
+      : `0, because no thread can import ${config.name}: pass { file: import.meta.url } to definePipeline, and export the stream`;
   return [{ key: 'threads', expected, found: String(threads) }];
 }
 
@@ -304,8 +313,8 @@ async function checkFlow({ config, origin }: AssembleOptions, checked: readonly 
   if (problems.length > 0) throw new ConfigError(problems);
 }
 
-function hasAllOperators({ operators, config }: CheckedPipeline): boolean {
-  return operators.length === config.operators.length;
+function hasAllOperators(pipeline: CheckedPipeline): boolean {
+  return listedOperatorsOf(pipeline).length === pipeline.config.operators.length;
 }
 
 /** Adds to the pipeline's configuration what its steps declare. */
@@ -314,7 +323,14 @@ function withFlows(pipeline: CheckedPipeline): CheckedPipeline {
   const add = <Step>(step: Step, flow: StepFlow | undefined): Step => (flow === undefined ? step : { ...step, flow });
   // `config lint` continues after an operator has failed to load.
   if (!hasAllOperators(pipeline)) return pipeline;
-  const operators = config.operators.map((step, index) => add(step, pipeline.operators[index]?.flow));
+  const [first] = pipeline.operators;
+  const listed = listedOperatorsOf(pipeline);
+  // What the stream of an rc file's tables declares goes to the first of its operators.
+  const operators = config.operators.map((step, index) =>
+    first?.position === index && !listed.some(({ recipe }) => recipe === first.recipe)
+      ? add(step, { ...flowOf(step), ...first.flow })
+      : add(step, listed[index]?.flow),
+  );
   const generator = add(config.generator, pipeline.generator?.flow);
   const handler = add(config.handler, pipeline.handler?.flow);
   return { ...pipeline, config: { ...config, generator, operators, handler } };

@@ -18,6 +18,8 @@ export interface StepConfig {
   readonly quietMs?: number;
   /** The generator stands for the `schedules` of the handler's definition, and its `options` are their list. */
   readonly isOfHandler?: true;
+  /** @internal The generator merges the partitions for the pipeline's operators (merged-operators.ts). */
+  readonly isOfOperators?: true;
   /** @internal What its plugin declares, once that is loaded. */
   readonly flow?: StepFlow;
 }

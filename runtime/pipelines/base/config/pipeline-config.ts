@@ -112,7 +112,8 @@ export const HANDLER_SETTINGS = {
   concurrency: optional(number({ min: 1, max: CONCURRENCY_MAX, whole: true })),
   /**
    * For a handler after operators. `partition`: the handler is part of the operators' transaction, so a retry blocks its batch. `key`: it
-   * runs as the pipeline `<pipeline>.handler`, on a topic of that name, so a retry blocks only its key.
+   * runs as the pipeline `<pipeline>.handler`, on a topic of that name, so a retry blocks only its key. After `keep` or `groupBy`, and
+   * with the pipeline's `threads`, it is always `key`.
    */
   order: oneOf(['partition', 'key'], 'partition'),
   /** Time limit per event, job or step, or per batch with `handleBatch`. When it passes, the signal is aborted and the attempt fails. */
@@ -160,7 +161,7 @@ export const PIPELINE_SETTINGS = {
   handler: optional(step(HANDLER_SETTINGS)),
   /** Batching and failure settings, for operators without a handler. */
   handling: derived(written(HANDLING_SETTINGS)),
-  /** For a stream: how many worker threads share its partitions. 0: its steps run on the app's thread. Default: the stream's own option, or else 0. */
+  /** For a stream or operators: how many worker threads share the partitions. 0: they run on the app's thread. Default: the stream's own option, or else 0. */
   threads: derived(number({ min: 0, max: 64, whole: true })),
   /** With `threads`: a thread is replaced if one event or result blocks it for this long. Default: 30000. */
   stepTimeoutMs: derived(number({ min: 500, max: 2 ** 31 - 1, whole: true })),
@@ -269,7 +270,7 @@ export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>,
   readonly handler: HandlerConfig | null;
   /** The handler's settings or, for operators without a handler, the configuration's `handling`. */
   readonly handling: HandlingConfig;
-  /** Only for a definition, and absent unless they are set. */
+  /** Only for a stream or operators, and absent unless they are set. */
   readonly threads?: number;
   readonly stepTimeoutMs?: number;
 }

@@ -8,11 +8,12 @@ import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { builtInUrl } from '../plugins/built-in.ts';
 import { codeFiles, type PluginSource } from '../plugins/plugin-code.ts';
 import { digestOf, eachFile, programFiles, realUrl } from '../plugins/source-files.ts';
-import type { CheckedPipeline, CheckedStep } from './check-pipelines.ts';
+import { type CheckedPipeline, type CheckedStep, listedOperatorsOf } from './check-pipelines.ts';
 
 type LoadedStep = Pick<CheckedStep<unknown>, 'name' | 'options' | 'flow' | 'source'>;
 
-export function typeFlowOf({ config, operators, handler }: CheckedPipeline): TypeFlow {
+export function typeFlowOf(pipeline: CheckedPipeline): TypeFlow {
+  const [{ config, handler }, operators] = [pipeline, listedOperatorsOf(pipeline)];
   const last = handler === null ? [] : [typesOf('handler', handler.step)];
   return { steps: [...operators.map((step) => typesOf('operator', step)), ...last], to: config.to };
 }

@@ -8,7 +8,7 @@ import type { KeptChanges } from '../../../../core/events/results/kept-changes.t
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
-import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
+import type { PlacedDiscard } from '../../../../core/hooks/operator-host.ts';
 import type { OwnRecords } from '../topics/topics.ts';
 
 export type Outcome =
@@ -51,7 +51,7 @@ export interface OperatorBatch {
   /** How many of the events were discarded by an operator, or given up by the handler after it. They do not count as handled. */
   readonly unhandled?: number;
   /** For the timeline: why an operator has discarded an event. */
-  readonly discarded?: ReadonlyMap<PendingEvent, ChainDiscard>;
+  readonly discarded?: ReadonlyMap<PendingEvent, PlacedDiscard>;
   /** For a tick: the next one should follow its commit at once. */
   readonly hasMoreDue?: boolean;
   /** Call it if the commit is refused. True: a result or a failed event may be at fault, and will fail by itself in the next run. Never rejects. */

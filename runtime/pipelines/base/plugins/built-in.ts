@@ -21,7 +21,10 @@ const MODULES: Readonly<Record<StepKind, Readonly<Record<string, `${string}.ts`>
   operator: {
     dedupe: 'operators/dedupe.ts',
     filter: 'operators/filter.ts',
+    groupBy: 'operators/group-by.ts',
     join: 'operators/join.ts',
+    keep: 'operators/keep.ts',
+    keyBy: 'operators/key-by.ts',
     lookup: 'operators/lookup.ts',
     map: 'operators/map.ts',
     route: 'operators/route.ts',

@@ -66,7 +66,7 @@ export class LiveDefinition {
     this.services = logsFor(this.name, running.services);
     const [recipeOf, sink] = [recipeIn(running, this.name), this.#pipeline.stages.sink?.sink];
     if (recipeOf === undefined)
-      throw this.refusal(`it is not from definePipeline. Run: threadkeeper events reprocess ${this.name}`);
+      throw this.refusal(`it keeps no table. Run: threadkeeper events reprocess ${this.name}`);
     const refusal = running.lock.refusalOf('backfill', this.name);
     if (refusal !== null) throw this.refusal(refusal.message);
     const runner = sink?.parts.options.runner;
@@ -76,6 +76,7 @@ export class LiveDefinition {
     if (sink.intake.store.kind !== 'durable')
       throw this.refusal('its events are not stored. Use the propagator log or kafka');
     this.recipe = recipeOf();
+    if (this.recipe.obstacle !== undefined) throw this.refusal(this.recipe.obstacle);
     this.sink = sink;
     this.runner = runner;
   }

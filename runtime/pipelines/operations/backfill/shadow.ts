@@ -18,7 +18,6 @@ import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { ShadowSteps, WantedShadow } from '../../../../core/hooks/backfill-access.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
-import { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { contextOf } from '../../lifecycle/services.ts';
@@ -27,6 +26,7 @@ import { hasThrown } from '../../streams/operators/applier.ts';
 import { ResultRules } from '../../streams/operators/bad-results.ts';
 import { type BatchOutput, emptyOutput, encodeKept } from '../../streams/operators/batch-output.ts';
 import type { BatchInput } from '../../streams/operators/batch-run.ts';
+import { hostOf } from '../../streams/operators/links.ts';
 import { ReplayClock } from '../../streams/operators/replay-clock.ts';
 import type { StepParts } from '../../streams/operators/step-parts.ts';
 import { LocalSite } from '../../streams/operators/step-site.ts';
@@ -92,7 +92,7 @@ export class Shadow {
     this.#scratch = new Scratch(live);
     this.#live = live;
     this.#options = options;
-    this.#parts = partsOf(live, this.#steps.operator, round);
+    this.#parts = partsOf(live, this.#steps, round);
     this.#site = new LocalSite(this.#parts);
   }
 
@@ -294,10 +294,10 @@ export class Shadow {
 
 function partsOf(
   { config, services: { seams } }: LiveDefinition,
-  operator: Operator,
+  { operator, before = [] }: ShadowSteps<Operator>,
   round: string | undefined,
 ): StepParts {
-  const links = [{ name: STEPS_OPERATOR, plugin: config.name, operator }];
+  const links = [{ name: STEPS_OPERATOR, plugin: config.name, operator, position: before.length }, ...before];
   // A result has to fail alone, so that it can be counted.
   const handling = { ...config.handling, onPoison: 'skip' } as const;
   const replayClock = new ReplayClock({
@@ -312,8 +312,8 @@ function partsOf(
     topic: config.topic,
     links,
     // No output leaves, so none needs an id.
-    chain: new OperatorChain(links, (event) => event as CloudEvent),
-    badResults: new ResultRules({ config: { ...config, handling }, operators: [STEPS_OPERATOR] }),
+    chain: hostOf(links, { complete: (event) => event as CloudEvent }),
+    badResults: new ResultRules({ config: { ...config, handling }, links }),
     waitingResults: new WaitingResults(handling, { ...seams, log: SILENT }),
     refused: null,
     haltIfBug: () => false,

@@ -2,7 +2,7 @@
 
 import { DEFINITION_ENTRY, loggedNames, removalNotice } from '../../../../core/events/operators/state-log.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { definedSteps, isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { type Plan, type PlanStep, withoutCode } from '../../../../core/events/plan/plan.ts';
 import { isStored, type StepChanges, stepChanges } from '../../../../core/events/plan/step-changes.ts';
 import { describeChange } from '../../../../core/hooks/state-definition.ts';
@@ -67,8 +67,9 @@ function listOf({ operators, config }: CheckedPipeline, list: unknown) {
 
 function stateWarnings(old: CheckedPipeline, next: CheckedPipeline, ofSteps: StepChanges | null, services: Services) {
   if (!needsChangeLog(old, services)) return lostState(old, next, services);
-  if (ofSteps !== null) return holdWarnings(old, next) ?? ofSteps.warnings;
-  return isSameChain(old, next) ? [] : [...lostState(old, next, services), ...continuedState(old, next)];
+  const ofOperators = isSameChain(old, next) ? [] : [...lostState(old, next, services), ...continuedState(old, next)];
+  if (ofSteps === null) return ofOperators;
+  return holdWarnings(old, next) ?? [...ofSteps.warnings, ...(definedSteps(next.config) === null ? ofOperators : [])];
 }
 
 /** Null unless both are definitions. */
@@ -117,7 +118,7 @@ function continuedState(old: CheckedPipeline, wanted: CheckedPipeline): readonly
   const before = statefulIn(old);
   return [...statefulIn(wanted)].flatMap(([name, { recipe, options, given }]) => {
     const former = before.get(name);
-    if (former === undefined || isSame(former.given, given)) return [];
+    if (former === undefined || recipe.stepSummaries !== undefined || isSame(former.given, given)) return [];
     if (recipe.changeEffects === undefined)
       return `operator ${name} has new options, and continues with its state. To compute that again, run ${REPROCESS}`;
     const change = describeChange(recipe.changeEffects, former.options, options);
@@ -129,7 +130,7 @@ function continuedState(old: CheckedPipeline, wanted: CheckedPipeline): readonly
 function statefulIn({ operators, config }: CheckedPipeline) {
   const names = loggedNames(operators);
   const named = operators.map(
-    (step, at) => [names[at] ?? '', { ...step, given: config.operators[at]?.options }] as const,
+    (step, at) => [names[at] ?? '', { ...step, given: config.operators[step.position ?? at]?.options }] as const,
   );
   return new Map(named.filter(([, { recipe }]) => recipe.stateless !== true));
 }

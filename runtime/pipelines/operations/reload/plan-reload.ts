@@ -77,7 +77,7 @@ export function editedPlugins(before: LoadedPlugins, now: LoadedPlugins): readon
 export function usesOf(plugins: readonly string[], checked: readonly CheckedPipeline[]): ReadonlySet<string> {
   const made = checked.flatMap(({ config, generator, operators, handler }) => [
     { use: config.generator?.use, plugin: generator?.plugin },
-    ...operators.map(({ plugin }, index) => ({ use: config.operators[index]?.use, plugin })),
+    ...operators.map(({ plugin, position }, index) => ({ use: config.operators[position ?? index]?.use, plugin })),
     { use: config.handler?.use, plugin: handler?.plugin },
   ]);
   return new Set(

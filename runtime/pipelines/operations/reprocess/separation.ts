@@ -5,6 +5,7 @@ import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { updateJson } from '../../../events/shared/znodes.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
+import { needsMerge } from '../../base/config/merged-operators.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
 import { checkpointPath } from '../../event-path/source/checkpoint.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
@@ -50,10 +51,13 @@ function separated({ config, checked }: RunningPipelines, name: string): Config 
   if (own === undefined || !isMergedDefinition(own.config)) return null;
   const [topic = ''] = inputsOf(own.config);
   const input = config.topics[topic];
-  if (input === undefined || own.operators[0]?.recipe.backfill?.(false).isMerged !== false) return null;
+  if (input === undefined) return null;
+  const separate = { topic, propagator: input.propagator, generator: null };
+  const stillMerges = own.config.generator?.isOfOperators
+    ? needsMerge({ ...own.config, ...separate })
+    : own.operators[0]?.recipe.backfill?.(false).isMerged !== false;
+  if (stillMerges) return null;
   const { [own.config.topic]: _, ...topics } = config.topics;
-  const pipelines = config.pipelines.map((one) =>
-    one.name === name ? { ...one, topic, propagator: input.propagator, generator: null } : one,
-  );
+  const pipelines = config.pipelines.map((one) => (one.name === name ? { ...one, ...separate } : one));
   return { ...config, topics, pipelines };
 }

@@ -40,7 +40,7 @@ export async function moveState(parts: GrowthParts, growth: Growth, assignment: 
       await commit(parts, all, assignment);
       [changes, chars] = [0, 0];
     }
-    if (growth.to === 1) noteMerged(all[0]?.tables[0] as StateTable);
+    if (growth.to === 1 && parts.links[0]?.operator.steps !== undefined) noteMerged(all[0]?.tables[0] as StateTable);
     await commit(parts, all, assignment);
   } catch (error) {
     for (const state of all) state.rollback();

@@ -19,11 +19,13 @@ import {
   readStateEvent,
 } from '../../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
+import { meetingIn } from '../../../../core/events/plan/meeting-keys.ts';
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { movesHome } from '../../../../core/events/state/stray-records.ts';
-import { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { builtInUrl } from '../../base/plugins/built-in.ts';
 import { withRecords } from '../../event-path/intake/home-writer.ts';
+import { hostOf } from '../operators/links.ts';
 import type { GrowthParts } from './parts.ts';
 
 /** How many of the newest events show whether a user's operator changes keys. */
@@ -41,14 +43,19 @@ export function placedOperatorsOf(parts: GrowthParts): readonly PlacedOperator[]
 function obstacleAt({ config, links }: GrowthParts, at: number): string | null {
   if (links[at]?.operator.keyOfEntry === undefined)
     return 'does not say which key an entry belongs to. Give it a keyOfEntry, deploy that, and repeat the growth';
-  const flows = config.operators.slice(0, at + 1).map((step) => flowOf(step));
+  const position = links[at]?.position ?? at;
+  const flows = config.operators.slice(0, position + 1).map((step) => flowOf(step));
   const otherParts = flows.map(({ stateBy = [] }) => (stateBy.includes('partitionkey') ? '' : stateBy.join(' and ')));
-  if (otherParts[at])
-    return `keeps it by ${otherParts[at]}, while events find their partition by their key. Make that part the key of the topic's events, deploy the operator without "by", and repeat the growth`;
+  if (otherParts[position])
+    return `keeps it by ${otherParts[position]}, while events find their partition by their key. Make that part the key of the topic's events, deploy the operator without "by", and repeat the growth`;
   // The key of a window's result is its group.
   const rekeys = flows.findIndex((flow, one) => flow.rekeys || (flow.timeFrom === 'window-end' && otherParts[one]));
-  if (rekeys < 0 || rekeys === at) return null;
-  return `gets its keys from operator ${loggedNames(links)[rekeys]}. Set that key before the events reach the topic, deploy the pipeline without that change of the key, and repeat the growth`;
+  if (rekeys < 0 || rekeys === position) return null;
+  return `gets its keys from operator ${nameAt(links, rekeys) ?? config.operators[rekeys]?.use}. Set that key before the events reach the topic, deploy the pipeline without that change of the key, and repeat the growth`;
+}
+
+function nameAt(links: GrowthParts['links'], position: number): string | undefined {
+  return loggedNames(links)[links.findIndex((link, at) => (link.position ?? at) === position)];
 }
 
 /** Why the topic cannot grow, to follow the pipeline's name. Null if it can. */
@@ -57,6 +64,10 @@ export async function refusalOf(
   growth: Growth,
   leftBehindBy: readonly number[],
 ): Promise<string | null> {
+  const { config } = parts;
+  const meeting = isMergedDefinition(config) ? null : meetingIn(config.operators);
+  if (meeting?.by === null)
+    return `its operator ${config.operators[meeting.at]?.use} needs the events of all partitions. Give its generator a pipeline of its own, deploy that, and repeat the growth`;
   const operators = growth.from === 1 ? await withTrial(parts) : placedOperatorsOf(parts);
   const obstacles = new Obstacles(operators, growth, leftBehindBy);
   await readChanges(parts, obstacles);
@@ -130,10 +141,13 @@ async function movingEventsOf(
 async function withTrial(parts: GrowthParts): Promise<readonly PlacedOperator[]> {
   const { links, config, services } = parts;
   const operators = placedOperatorsOf(parts);
-  const upToState = links.slice(0, (operators.at(-1)?.at ?? -1) + 1);
+  const lastPosition = Math.max(...operators.map(({ at }) => links[at]?.position ?? at));
+  const upToState = links.filter(({ position }, at) => (position ?? at) <= lastPosition);
   const isOwn = upToState.some(({ name, plugin }) => name !== plugin || builtInUrl('operator', name) === null);
   if (!isOwn || operators.some(({ obstacle }) => obstacle !== null)) return operators;
-  const chain = new OperatorChain(upToState, (one) => services.topics.complete(one, `/pipelines/${config.storedName}`));
+  const chain = hostOf(upToState, {
+    complete: (one) => services.topics.complete(one, `/pipelines/${config.storedName}`),
+  });
   const rekeyed = new Set<PlacedOperator>();
   for (const { event, key } of await newestDeliveries(parts)) {
     const state = new PartitionState(0, loggedNames(upToState));

@@ -1,6 +1,6 @@
 /** What a growth needs of a pipeline whose operators have state. */
 
-import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorLink } from '../../../../core/hooks/operator-host.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
@@ -14,7 +14,7 @@ import type { OperatorStates } from '../tables/operator-states.ts';
 export interface GrowthParts {
   readonly config: PipelineConfig;
   readonly sink: Sink;
-  readonly links: readonly ChainLink[];
+  readonly links: readonly OperatorLink[];
   readonly states: OperatorStates;
   readonly writer: TransactionWriter;
   /** Null until the pipeline's first reprocess. */

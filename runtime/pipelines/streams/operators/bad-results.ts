@@ -10,9 +10,16 @@
 
 import type { DeadLetter, LackingStep } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { loggedNames } from '../../../../core/events/operators/state-log.ts';
+import { STEPS_OPERATOR } from '../../../../core/events/plan/outline.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import { type EventPlace, lackingStepsIn } from '../../../../core/events/results/set-aside.ts';
-import type { ChainDiscard, ChainLink, ResultFailure } from '../../../../core/hooks/operator-chain.ts';
+import {
+  type OperatorLink,
+  orderOf,
+  type PlacedDiscard,
+  type ResultFailure,
+} from '../../../../core/hooks/operator-host.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
@@ -22,6 +29,8 @@ import { type CausedLetter, stepOf } from './failed-events.ts';
 import type { StepThrow } from './step-reports.ts';
 
 const RESUME_AFTER = 'resumeafter';
+/** As in plugins/streams/letters.ts. */
+const STREAM_RESUME = 'streamresume';
 
 export interface PlacedResult extends ResultFailure {
   readonly event: CloudEvent;
@@ -34,7 +43,7 @@ export interface PlacedResult extends ResultFailure {
 
 export interface SetAsideValue
   extends Pick<PlacedResult, 'event' | 'partition' | 'offset'>,
-    Pick<ChainDiscard, 'at' | 'cause' | 'detail'> {
+    Pick<PlacedDiscard, 'at' | 'cause' | 'detail'> {
   readonly steps: readonly LackingStep[];
   /** Null for a result, which no topic has. */
   readonly place: EventPlace | null;
@@ -43,8 +52,7 @@ export interface SetAsideValue
 interface BadResultsOptions {
   readonly config: Pick<PipelineConfig, 'name' | 'storedName' | 'handling'>;
   readonly topic: Topic;
-  /** Their names in the change log. */
-  readonly operators: readonly string[];
+  readonly links: readonly Pick<OperatorLink, 'name' | 'position'>[];
   readonly seams: Seams;
 }
 
@@ -57,17 +65,23 @@ export function givesUpResults({ onPoison }: Pick<PipelineConfig['handling'], 'o
 export class ResultRules {
   readonly areGivenUp: boolean;
   protected readonly prefix: string;
-  readonly #operators: readonly string[];
+  /** Their names in the change log, in the order in which an event passes them. */
+  protected readonly operators: readonly string[];
+  /** The place of the stream that has an rc file's tables. -1 without one. */
+  readonly #streamAt: number;
 
-  constructor({ config, operators }: Pick<BadResultsOptions, 'config' | 'operators'>) {
+  constructor({ config, links }: Pick<BadResultsOptions, 'config' | 'links'>) {
     this.areGivenUp = givesUpResults(config.handling);
     this.prefix = `${config.storedName}/`;
-    this.#operators = operators;
+    const names = loggedNames(links);
+    this.operators = orderOf(links).map((at) => names[at] ?? '');
+    this.#streamAt = this.operators.indexOf(STEPS_OPERATOR);
   }
 
-  /** Where an event enters the chain, and the event without that attribute. @throws RangeError if its operator is gone */
+  /** At which operator an event enters, and the event without that attribute. @throws RangeError if its operator is gone */
   entryOf(event: CloudEvent): { readonly event: CloudEvent; readonly at: number } {
     const lacking = lackingStepsIn(event);
+    if (this.#streamAt >= 0 && this.#isForStream(event, lacking?.steps[0])) return { event, at: this.#streamAt };
     if (lacking !== null) {
       const [step] = lacking.steps;
       // An operator that has counted it in part has to recognize it.
@@ -79,8 +93,13 @@ export class ResultRules {
     return { event: plain as CloudEvent, at: this.#positionOf(resume.slice(this.prefix.length), 'is a result of') + 1 };
   }
 
+  /** The stream finds its own step. */
+  #isForStream(event: CloudEvent, lacking: LackingStep | undefined): boolean {
+    return lacking === undefined ? typeof event[STREAM_RESUME] === 'string' : !this.operators.includes(lacking.name);
+  }
+
   #positionOf(operator = '', relation: string): number {
-    const at = this.#operators.indexOf(operator);
+    const at = this.operators.indexOf(operator);
     if (at >= 0) return at;
     throw new RangeError(
       `it ${relation} operator ${operator}, which the pipeline no longer has: redrive it to another topic, or discard it`,
@@ -106,11 +125,11 @@ export class BadResults extends ResultRules {
   }
 
   /** Nothing has failed, so `park` and `stop` don't apply. `skip` keeps no dead letters at all. */
-  setAside(values: readonly SetAsideValue[], links: readonly ChainLink[]): readonly CausedLetter[] {
+  setAside(values: readonly SetAsideValue[], links: readonly OperatorLink[]): readonly CausedLetter[] {
     const { config, topic, seams } = this.#options;
     if (config.handling.onPoison === 'skip') return [];
     return values.map(({ event, steps, at, cause, detail: message, partition, offset, place }) => {
-      const { plugin, name } = links[at] as ChainLink;
+      const { plugin, name } = links[at] as OperatorLink;
       const by = { plugin, hook: `operator ${name}` };
       const partitions = topic.propagator.partitionCount() ?? undefined;
       const facts = {
@@ -127,8 +146,8 @@ export class BadResults extends ResultRules {
   }
 
   #letterOf({ event, at, error, partition, topic: target }: PlacedResult): DeadLetter {
-    const { config, topic, operators, seams } = this.#options;
-    const resumable = at === null ? event : { ...event, [RESUME_AFTER]: this.prefix + operators[at] };
+    const { config, topic, seams } = this.#options;
+    const resumable = at === null ? event : { ...event, [RESUME_AFTER]: this.prefix + this.operators[at] };
     const letter = letterOf(
       { topic: topic.name, partition, offset: -1, key: keyOf(event), event: resumable },
       {

@@ -5,7 +5,7 @@ import type { KeptBatch } from '../../../../core/events/operators/kept-batch.ts'
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import type { Reply } from '../../../../core/events/results/reply.ts';
-import { type ChainDiscard, type ChainLink, OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import { OperatorError, type OperatorLink, type PlacedDiscard } from '../../../../core/hooks/operator-host.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { timesIn } from '../../event-path/commit/emissions.ts';
 import type { PlacedResult, SetAsideValue } from './bad-results.ts';
@@ -15,7 +15,7 @@ import type { NotedResults } from './refused-results.ts';
 const KEY_CHARS_MAX = 200;
 
 export interface BatchOutput {
-  readonly discards: ChainDiscard[];
+  readonly discards: PlacedDiscard[];
   /** The events that are applied or given up. From a worker thread, they may be ranges. */
   readonly events: Delivery[];
   readonly inputs: number[];
@@ -80,7 +80,7 @@ export function inputTimesOf({ events, emitted }: BatchOutput): Float64Array | u
 export function encodeKept(
   { kept, badResults }: BatchOutput,
   check: (storedKey: string, text: string | null) => void,
-  { links: [link], topic }: { readonly links: readonly ChainLink[]; readonly topic: string },
+  { links: [link], topic }: { readonly links: readonly OperatorLink[]; readonly topic: string },
 ): KeptChanges | undefined {
   if (kept === null || link === undefined) return undefined;
   const changes = kept.encode(check, topic);

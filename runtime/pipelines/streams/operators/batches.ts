@@ -5,7 +5,7 @@
 
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
-import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
+import type { PlacedDiscard } from '../../../../core/hooks/operator-host.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import type { Outcome } from '../../base/handler/outcome.ts';
 import type { BatchOutcomes } from './batch-outcomes.ts';
@@ -21,7 +21,7 @@ interface Fates {
   readonly left: PendingEvent[];
   /** Those among `done` that are given up. */
   readonly failed: Map<PendingEvent, GivenUp>;
-  readonly discarded: Map<PendingEvent, ChainDiscard>;
+  readonly discarded: Map<PendingEvent, PlacedDiscard>;
   /** The executor decides about these. */
   readonly failures: Outcome[];
 }

@@ -7,7 +7,7 @@ import { DiscardRate } from '../../../../core/events/operators/discard-rate.ts';
 import { StepTotals } from '../../../../core/events/operators/step-counts.ts';
 import type { InputLag } from '../../../../core/events/time/input-lags.ts';
 import { LateEvents, lineOf } from '../../../../core/events/time/late-events.ts';
-import type { ChainDiscard, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorHost, PlacedDiscard } from '../../../../core/hooks/operator-host.ts';
 import { ADVICE } from '../../../../core/kit/findings/kinds.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { HealthSigns, PipelineStatus } from '../../base/pipeline-status.ts';
@@ -20,7 +20,7 @@ export interface BatchCounts {
   readonly inputs: readonly number[];
   /** From `StepCounts`. */
   readonly stepCounts: readonly number[];
-  readonly discards: readonly ChainDiscard[];
+  readonly discards: readonly PlacedDiscard[];
   readonly withoutRow: number;
 }
 
@@ -38,16 +38,16 @@ export class Discards {
   readonly #loggedLate = new Set<string>();
 
   /** Call it once the batch is committed: a batch that runs again must not count twice. */
-  add({ inputs, stepCounts, discards, withoutRow }: BatchCounts, chain: OperatorChain, { log, clock }: Seams): void {
-    this.steps.add(chain.steps, stepCounts);
+  add({ inputs, stepCounts, discards, withoutRow }: BatchCounts, chain: OperatorHost, { log, clock }: Seams): void {
+    this.steps.add(chain.steps.counted, stepCounts);
     this.#rate.add(inputs, discards, clock.elapsedMs());
     this.#withoutRow += withoutRow;
-    for (const { operator, at, step = 0, cause, detail, lateness } of discards) {
+    for (const { operator, at, step, cause, detail, lateness } of discards) {
       const name = this.#byCause.has(cause) || this.#byCause.size < CAUSES_MAX ? cause : 'other';
       this.#byCause.set(name, (this.#byCause.get(name) ?? 0) + 1);
-      const stepName = chain.steps[chain.inner === undefined ? at : step]?.name ?? operator;
+      const stepName = chain.steps.nameOf({ at, step });
       this.steps.addDiscard(stepName, name);
-      const by = chain.inner === undefined ? `operator ${operator}` : `step ${stepName}`;
+      const by = chain.steps.isOfStream(at) ? `step ${stepName}` : `operator ${operator}`;
       this.#discarders[at] = by;
       const late = lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs());
       const subject = `${by} ${name} ${late?.reason}`;

@@ -7,7 +7,7 @@
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { isShared, SPLIT_CHANGES_MAX } from '../../../../core/events/operators/shared-entries.ts';
-import type { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorHost } from '../../../../core/hooks/operator-host.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 
@@ -15,7 +15,7 @@ const PAGE_NAMES = 250;
 
 interface EntryEraseOptions {
   readonly keys: KeyMatcher;
-  readonly chain: OperatorChain;
+  readonly chain: OperatorHost;
   /** How many entries one commit may change. */
   readonly changesMax: number;
   readonly clock: Clock;

@@ -11,7 +11,7 @@ import { type Failure, failureOf } from '../../../../core/events/results/failure
 import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { causeOfGivenUp, type GivenUp, givenUpBy } from '../../../../core/events/scheduling/poison.ts';
-import { OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import { OperatorError } from '../../../../core/hooks/operator-host.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { StepName } from '../../base/handler/outcome.ts';

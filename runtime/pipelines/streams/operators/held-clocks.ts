@@ -53,8 +53,10 @@ export interface Timers {
 }
 
 interface TimedLink {
-  /** Its position in the chain. */
+  /** The index of its table. */
   readonly at: number;
+  /** See `OperatorLink`. */
+  readonly position: number;
   readonly timed: TimedOperator;
 }
 
@@ -101,7 +103,7 @@ export class HeldClocks {
     this.#timers = timers;
     this.#links = links;
     this.#released = links.flatMap(({ at, timed }) => (timed.holds === 'watermark' ? at : []));
-    this.#keepsTime = retimes ? false : links[0]?.at === 0 ? true : null;
+    this.#keepsTime = retimes ? false : links[0]?.position === 0 ? true : null;
     this.hold = holdOf(this);
   }
 
@@ -111,7 +113,12 @@ export class HeldClocks {
   }
 
   get firstPosition(): number {
-    return this.#links[0]?.at ?? 0;
+    return this.#links[0]?.position ?? 0;
+  }
+
+  /** It has the list of feeders. */
+  #firstTableIn({ tables }: PartitionState): StateStore | undefined {
+    return tables[this.#links[0]?.at ?? 0];
   }
 
   get canHold(): boolean {
@@ -263,7 +270,7 @@ export class HeldClocks {
 
   /** It is part of the event's changes. */
   beforeEvent(state: PartitionState): void {
-    noteFeeders(state.tables[this.firstPosition], this.seen);
+    noteFeeders(this.#firstTableIn(state), this.seen);
   }
 
   async duringTick<Result>(tick: () => Promise<Result>): Promise<Result> {
@@ -370,7 +377,7 @@ export class HeldClocks {
       alarmMs: Infinity,
     });
     if (hasLeftWork) this.onDue();
-    this.remember(seenOutputsIn(state.tables[this.firstPosition]?.get(FEEDERS_ENTRY)));
+    this.remember(seenOutputsIn(this.#firstTableIn(state)?.get(FEEDERS_ENTRY)));
   }
 
   /** @returns those that are new */
@@ -393,7 +400,7 @@ export class HeldClocks {
 
   /** A user's operator may change the time without declaring it. */
   #observeTime([before]: Outlooks, [after]: Outlooks, events: readonly Delivery[]): void {
-    if (this.#keepsTime === false || this.#links[0]?.at === 0 || after == null) return;
+    if (this.#keepsTime === false || this.firstPosition === 0 || after == null) return;
     if (after.newestMs !== before?.newestMs)
       this.#keepsTime = events.findLastIndex(({ event }) => eventTimeMs(event, Number.NaN) === after.newestMs) >= 0;
   }

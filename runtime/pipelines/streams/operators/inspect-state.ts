@@ -8,7 +8,7 @@
 
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
 import type { InspectedItem, Operator } from '../../../../core/hooks/operator.ts';
-import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorLink } from '../../../../core/hooks/operator-host.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
@@ -21,7 +21,7 @@ const PAGE_NAMES = 1000;
 const LOAD_MS = 2000;
 
 interface InspectParts {
-  readonly links: readonly ChainLink[];
+  readonly links: readonly OperatorLink[];
   /** Their names in the change log. */
   readonly names: readonly string[];
   readonly states: OperatorStates;

@@ -2,13 +2,12 @@
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { BusyThread } from '../../../../core/events/notices/busy-thread.ts';
-import { completing, type FollowNotices, ofStep } from '../../../../core/events/notices/remarks.ts';
+import { completing, type FollowNotices } from '../../../../core/events/notices/remarks.ts';
 import { loggedNames } from '../../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
-import type { Operator } from '../../../../core/hooks/operator.ts';
-import { type ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorHost, OperatorLink } from '../../../../core/hooks/operator-host.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
@@ -16,7 +15,6 @@ import type { Seams } from '../../../events/shared/seams.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { type CheckedPipeline, makeStep, stepThreadsOf } from '../../base/config/check-pipelines.ts';
 import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
-import { builtInUrl } from '../../base/plugins/built-in.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import { roomCheckOf } from '../../event-path/commit/key-records.ts';
@@ -32,6 +30,7 @@ import { FailedEvents } from './failed-events.ts';
 import { Gathering } from './gathering.ts';
 import { HandlerStage } from './handler-stage.ts';
 import { HeldClocks, type Hold, type Timers } from './held-clocks.ts';
+import { hostOf, makeLinks, tablesOf, timedLinksOf } from './links.ts';
 import { OperatorRunner } from './operator-runner.ts';
 import { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
@@ -40,7 +39,6 @@ import { StepReports } from './step-reports.ts';
 import { LocalSite } from './step-site.ts';
 import { TimeOrders } from './time-orders.ts';
 import { WaitingResults } from './waiting-results.ts';
-import { watchParts } from './watch-parts.ts';
 
 /** The maximum outputs and changed keys per transaction, unless a topic takes fewer events at once. */
 const CHANGES_MAX = 2000;
@@ -58,7 +56,6 @@ interface OperatorParts {
   /** Default: the operators run on this thread. */
   readonly threads?: StepThreads | undefined;
   readonly gaps?: RunnerParts['gaps'];
-  readonly wrap?: (operator: Operator) => Operator;
   /** Default: the pipeline was never reprocessed. */
   readonly replayClock?: ReplayClock | null;
   /** State of the previous runner of the same operators: used if there is no change log. */
@@ -94,18 +91,22 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   };
   const waitingResults = new WaitingResults(checked.config.handling, seams);
   const follow = completing(services.notices.until(closing.signal), (remark) => ({ ...remark, pipeline }));
-  const links = await makeLinks(parts, { ...context, onMissingRow, waitAlone: waitingResults.waitAlone }, follow);
+  const own = { ...context, onMissingRow, waitAlone: waitingResults.waitAlone, followNotices: follow };
+  const links = await makeLinks(checked.operators, own, async (step, given) => {
+    const operator = await makeStep(step, 'operator', given);
+    return parts.threads?.standIn?.(operator) ?? operator;
+  });
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
   const badResults = new BadResults({
     config: checked.config,
     topic: topics.named(topic),
-    operators: loggedNames(links),
+    links,
     seams,
   });
   const complete = (event: EventInit) => topics.complete(event, `/pipelines/${storedName}`);
-  const chain = new OperatorChain(links, complete, badResults.areGivenUp);
+  const chain = hostOf(links, { complete, resultsFailAlone: badResults.areGivenUp });
   const steps = {
     storedName,
     round: context.round,
@@ -152,7 +153,11 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   });
 }
 
-function gatheringOf({ checked, intake }: OperatorParts, links: readonly ChainLink[], chain: OperatorChain): Gathering {
+function gatheringOf(
+  { checked, intake }: OperatorParts,
+  links: readonly OperatorLink[],
+  chain: OperatorHost,
+): Gathering {
   return new Gathering({
     grows: chain.inner !== undefined && checked.config.inFlightMax === null,
     hasCalls: links[0]?.operator.calls !== undefined,
@@ -160,28 +165,11 @@ function gatheringOf({ checked, intake }: OperatorParts, links: readonly ChainLi
   });
 }
 
-async function makeLinks(
-  { checked: { config, operators }, wrap = (operator) => operator }: OperatorParts,
-  context: StepContext,
-  ofPipeline: FollowNotices,
-): Promise<readonly ChainLink[]> {
-  const links: ChainLink[] = [];
-  const names = loggedNames(operators);
-  for (const [at, step] of operators.entries()) {
-    const { name, plugin, recipe } = step;
-    // A definition is one operator, and names its steps itself.
-    const followNotices = definedSteps(config) === null ? ofStep(ofPipeline, `operator ${names[at]}`) : ofPipeline;
-    const operator = wrap(await makeStep(step, 'operator', { ...context, followNotices }));
-    const isStateless = recipe.stateless === true;
-    // One without state may get a stored value from an earlier one, such as the row of a `lookup`.
-    const meetsState = !isStateless || links.some((earlier) => earlier.isStateless !== true);
-    const parts = isBuiltIn(step) ? watchParts(name, config.operators[at]?.options, followNotices) : undefined;
-    links.push({ name, plugin, operator, isStateless, changesValues: meetsState && !keepsValues(step), parts });
-  }
-  return links;
-}
-
-async function makeCalls({ checked, intake }: OperatorParts, links: readonly ChainLink[], services: OperatorServices) {
+async function makeCalls(
+  { checked, intake }: OperatorParts,
+  links: readonly OperatorLink[],
+  services: OperatorServices,
+) {
   const calls = links[0]?.operator.calls;
   if (calls === undefined) return null;
   const { CallsAhead } = await import('../calls/calls-ahead.ts');
@@ -212,30 +200,25 @@ export function partitionsHere(subscription: Intake['subscription'], { propagato
   return subscription.hasAssignments ? subscription.assignments().size : (propagator.partitionCount() ?? 0);
 }
 
-function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], timers: Timers) {
-  const timed = links.flatMap(({ operator: { timed } }, at) => (timed === undefined ? [] : { at, timed }));
+function clocksOf({ checked, holdOf }: OperatorParts, links: readonly OperatorLink[], timers: Timers) {
+  const timed = timedLinksOf(links);
   if (holdOf === undefined || timed.length === 0) return null;
   const retimes = checked.config.operators
-    .slice(0, (timed[0]?.at ?? 0) + 1)
+    .slice(0, (timed[0]?.position ?? 0) + 1)
     .some((step) => flowOf(step).timeFrom === 'part');
   return new HeldClocks(timed, retimes, (clocks) => holdOf(clocks, timers.signal), timers);
 }
 
 function makeStates(
   { checked, intake, states, threads }: OperatorParts,
-  links: readonly ChainLink[],
+  links: readonly OperatorLink[],
   { seams, topics }: OperatorServices,
 ): OperatorStates {
   const { subscription } = intake;
   const hasChangeLog = logsChanges(checked, subscription, topics);
   if (!hasChangeLog && states?.isOnThreads === false && threads?.host === undefined) return states.takeOver();
-  const operators = loggedNames(links);
   return new OperatorStates({
-    operators,
-    stateful: operators.filter((_, at) => links[at]?.isStateless !== true),
-    // A later operator may change what an earlier one has stored and emitted, such as the row of a `lookup`.
-    guardsValues: !checked.operators.every(keepsValues),
-    hasParts: links.length === 1 && links[0]?.operator.steps !== undefined,
+    ...tablesOf(checked.operators, links),
     subscription,
     isLoaded: (partition) => intake.partitionOf(partition) !== null,
     store: hasChangeLog ? intake.store : null,
@@ -252,15 +235,6 @@ export function logsChanges(
   return subscription.isTransactional && topics.get(stateTopicOf(config.storedName)) !== undefined;
 }
 
-/** These never change a value in place. */
-function keepsValues(step: CheckedPipeline['operators'][number]): boolean {
-  return step.recipe.keepsValues === true || isBuiltIn(step);
-}
-
-function isBuiltIn({ name, plugin }: CheckedPipeline['operators'][number]): boolean {
-  return name === plugin && builtInUrl('operator', name) !== null;
-}
-
 async function makeStage(
   { checked, context }: OperatorParts,
   { seams, limiters, hooks }: OperatorServices,
@@ -274,7 +248,7 @@ async function makeStage(
   return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, limiters, hooks, seams, signal });
 }
 
-function entryKeyFindersOf(links: readonly ChainLink[]): EntryKeyFinders {
+function entryKeyFindersOf(links: readonly OperatorLink[]): EntryKeyFinders {
   const names = loggedNames(links);
   return new Map(
     links.flatMap(({ operator, isStateless }, at) =>

@@ -7,7 +7,7 @@
 
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { CheckResult, OperatorOutput } from '../../../../core/hooks/operator.ts';
-import type { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorHost } from '../../../../core/hooks/operator-host.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 
@@ -15,7 +15,7 @@ type RunKind = 'batch' | 'tick';
 
 interface RefusedResultsOptions {
   readonly topics: Topics;
-  readonly chain: Pick<OperatorChain, 'checkResult'>;
+  readonly chain: Pick<OperatorHost, 'checkResult'>;
   /** Where outputs go that pass the last operator; null: to the handler. */
   readonly to: string | null;
 }

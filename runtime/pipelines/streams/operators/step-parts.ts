@@ -2,7 +2,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { BusyThread } from '../../../../core/events/notices/busy-thread.ts';
-import type { ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorHost, OperatorLink } from '../../../../core/hooks/operator-host.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { OperatorStates } from '../tables/operator-states.ts';
 import type { ResultRules } from './bad-results.ts';
@@ -16,8 +16,8 @@ export interface StepParts {
   readonly storedName: string;
   readonly round: string | undefined;
   readonly topic: string;
-  readonly links: readonly ChainLink[];
-  readonly chain: OperatorChain;
+  readonly links: readonly OperatorLink[];
+  readonly chain: OperatorHost;
   readonly badResults: ResultRules;
   readonly waitingResults: WaitingResults;
   /** Null unless there can be results, and they may fail alone. */

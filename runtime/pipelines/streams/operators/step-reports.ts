@@ -6,7 +6,7 @@
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { plainErrorOf } from '../../../../core/events/results/task-changes.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorError } from '../../../../core/hooks/operator-host.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { DefinitionStepError } from '../../../../core/hooks/step-error.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';

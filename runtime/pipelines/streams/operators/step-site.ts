@@ -26,7 +26,7 @@ import { EntryErase } from './entry-erase.ts';
 import { LongPasses } from './long-passes.ts';
 import type { StepParts } from './step-parts.ts';
 
-/** A tick of one partition. See `OperatorChain.tick`. */
+/** A tick of one partition. See `OperatorHost.tick`. */
 export interface Tick {
   readonly nowMs: number;
   readonly runningMs: number;

@@ -1,7 +1,6 @@
 /** Reports the steps and the event time of a pipeline's operators. It changes nothing, and reads nothing from disk. */
 
 import { loggedNames } from '../../../../core/events/operators/state-log.ts';
-import type { StateTable } from '../../../../core/events/operators/state-table.ts';
 import type { PartitionTime, StateSize, StepStatus } from '../../../../core/events/operators/stream-status.ts';
 import { partitionTimeOf } from '../../../../core/events/time/partition-time.ts';
 import type { StreamFacts, StreamReport } from '../../base/handler/handler-runner.ts';
@@ -18,14 +17,10 @@ export function streamReportOf(parts: RunnerParts, facts: StreamFacts): StreamRe
 
 function stepsOf({ chain, states, discards, calls }: RunnerParts, { keptBy }: StreamFacts): readonly StepStatus[] {
   const loaded = [...states.ready().values()];
-  const sizeOf = (at: number, tables: readonly StateTable[]): StateSize => {
-    const table = tables[chain.inner === undefined ? at : 0] as StateTable;
-    return chain.inner?.sizeOf(at, table) ?? { entries: table.size, bytes: Math.round(table.bytes) };
-  };
-  return chain.steps.map(({ hasState, ...outline }, at) => {
+  return chain.steps.shown.map(({ outline: { hasState, ...outline }, sizeIn }) => {
     const own = calls?.events.counts.get(outline.name);
     const step = { ...outline, ...discards.steps.of(outline.name), ...(own && { calls: own }) };
-    const sizes = hasState ? loaded.map(({ tables }) => sizeOf(at, tables)) : [];
+    const sizes = hasState ? loaded.map(({ tables }) => sizeIn(tables)) : [];
     if (outline.kind === 'keep') return { ...step, state: sum([keptBy(outline.name), ...sizes]) };
     return hasState ? { ...step, state: sizes.length === 0 ? null : sum(sizes) } : step;
   });

@@ -8,7 +8,7 @@
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { NOT_PENDING } from '../../../../core/events/operators/timed-operator.ts';
 import { DUE_COUNT_MAX, type DueCount } from '../../../../core/events/reprocess/advance.ts';
-import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+import { type OperatorLink, orderOf } from '../../../../core/hooks/operator-host.ts';
 import type { HeldTime } from '../../base/pipeline-status.ts';
 import type { StepSite } from './step-site.ts';
 
@@ -22,7 +22,7 @@ export interface Closing {
 }
 
 interface TimeOrdersOptions {
-  readonly links: readonly ChainLink[];
+  readonly links: readonly OperatorLink[];
   readonly site: Pick<StepSite, 'countDue'>;
   /** Whether a reprocess pins the watermarks. */
   readonly countsLate: () => boolean;
@@ -30,7 +30,7 @@ interface TimeOrdersOptions {
 
 export class TimeOrders {
   /** The operators that have a `tick`. */
-  readonly #ticking: readonly (ChainLink & { readonly at: number })[];
+  readonly #ticking: readonly (OperatorLink & { readonly at: number; readonly position: number })[];
   readonly #site: TimeOrdersOptions['site'];
   readonly #countsLate: () => boolean;
   /** Null until something is ordered. -Infinity only ends the pin. */
@@ -44,7 +44,9 @@ export class TimeOrders {
   #problem: string | null = null;
 
   constructor({ links, site, countsLate }: TimeOrdersOptions) {
-    this.#ticking = links.flatMap((link, at) => (link.operator.tick === undefined ? [] : { ...link, at }));
+    this.#ticking = orderOf(links)
+      .map((at) => ({ ...(links[at] as OperatorLink), at, position: links[at]?.position ?? at }))
+      .filter(({ operator }) => operator.tick !== undefined);
     this.#site = site;
     this.#countsLate = countsLate;
   }
@@ -83,13 +85,14 @@ export class TimeOrders {
     this.#known = [...states];
     this.#preparedMs = toMs;
     for (const state of this.#known) {
-      for (const [stage, { at }] of this.#ticking.entries()) {
+      for (const [stage, { at, position }] of this.#ticking.entries()) {
         const limits = state.tables[at]?.limits;
         if (limits === undefined) continue;
         const isReached = toMs !== null && stage <= this.#stageOf(state);
         limits.isPinned = countsLate && !isReached;
         if (!isReached) limits.advancedMs = Number.NEGATIVE_INFINITY;
-        else if (stage === this.#stageOf(state)) limits.advancedMs = Math.min(toMs, this.#pendingBefore(state, at));
+        else if (stage === this.#stageOf(state))
+          limits.advancedMs = Math.min(toMs, this.#pendingBefore(state, position));
       }
     }
   }
@@ -103,11 +106,11 @@ export class TimeOrders {
 
   /** The earliest time that the operators before this position may still emit. A join keeps events that are older than its watermark. */
   #pendingBefore({ tables }: PartitionState, position: number): number {
-    const times = this.#ticking.map(({ operator, at }) => {
-      const table = at < position ? tables[at] : undefined;
+    const times = this.#ticking.map(({ operator, at, position: own }) => {
+      const table = own < position ? tables[at] : undefined;
       const { timeMs, fromMs } = (table && operator.timed?.outlook(table)?.pending) ?? NOT_PENDING;
       // An operator in between may take the time from the data.
-      return at === position - 1 ? timeMs : fromMs;
+      return own === position - 1 ? timeMs : fromMs;
     });
     return Math.min(...times);
   }

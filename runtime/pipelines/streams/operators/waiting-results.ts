@@ -9,15 +9,13 @@
  *
  * Either holds up the time. If each window waited anew for a target that stays away, the partition would fall behind for ever. So once a
  * wait has run out, the partition's results fail at once, until none has met an outage for `unavailableMs`.
- *
- * The chain and a definition's pass both flag a failed result in their outputs, so this one rule serves both.
  */
 
 import type { WaitAlone } from '../../../../core/events/operators/key-holder.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { decideAfterFailure, UNAVAILABLE_MS } from '../../../../core/events/scheduling/poison.ts';
-import type { ChainOutput } from '../../../../core/hooks/operator-chain.ts';
+import type { CompleteOutput } from '../../../../core/hooks/operator-host.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { quickRetryOf } from '../../base/config/handler-defaults.ts';
@@ -115,7 +113,7 @@ export class WaitingResults {
    * @param hasMoreDue  whether the call has left some of what is due
    * @returns null if the call counts. Otherwise undo it: the failure makes the executor wait without using an attempt
    */
-  after(outputs: readonly ChainOutput[], { partition }: PartitionState, hasMoreDue: boolean): Failure | null {
+  after(outputs: readonly CompleteOutput[], { partition }: PartitionState, hasMoreDue: boolean): Failure | null {
     const by = this.#by;
     const failure = unavailableIn(outputs);
     const waits = this.#waits[by];
@@ -200,7 +198,7 @@ export class WaitingResults {
   }
 }
 
-function unavailableIn(outputs: readonly ChainOutput[]): Failure | null {
+function unavailableIn(outputs: readonly CompleteOutput[]): Failure | null {
   for (const output of outputs) {
     const failure = output.failure && failureOf(output.failure.error.cause);
     if (failure?.isUnavailable) return failure;

@@ -31,7 +31,7 @@ export interface TablesOptions {
   readonly operators: readonly string[];
   readonly stateful: readonly string[];
   readonly guardsValues: boolean;
-  /** Whether its only operator is a definition. */
+  /** Whether its first operator is a stream, whose table has a part for each step. */
   readonly hasParts?: boolean;
   readonly seams: Seams;
 }
@@ -123,16 +123,19 @@ export class PartitionCopy implements CachedTables {
     this.reached = saved?.position ?? NEW_STORE;
     this.#flushed = { position: this.reached, lastId: null };
     const { operators, stateful, guardsValues, hasParts } = options;
-    const parts = hasParts ? new TableParts(saved?.parts) : undefined;
+    const isStream = (name: string): boolean => hasParts === true && name === operators[0];
+    const partsOf = (name: string) => (isStream(name) ? new TableParts(saved?.parts) : undefined);
     this.#copies = new Map(
-      opened === null ? [] : stateful.map((name) => [name, new TableCopy(opened, name, sizes.get(name) ?? 0, parts)]),
+      opened === null
+        ? []
+        : stateful.map((name) => [name, new TableCopy(opened, name, sizes.get(name) ?? 0, partsOf(name))]),
     );
     const room = (table: StateTable, bytes: number): Room => this.#room(table, bytes);
     this.state = new PartitionState(partition, operators, (name) => ({
       room,
       isCramped: () => tableMemory.isCramped(),
       guardsValues,
-      hasParts,
+      hasParts: isStream(name),
       copy: this.#copies.get(name),
     }));
     tableMemory.join(this);

@@ -21,9 +21,9 @@ export class Pool {
   #size = 0;
 
   /** @param app  any object that lives as long as the app */
-  static for(app: object, { code }: PluginSource): Pool {
+  static for(app: object, sources: readonly PluginSource[]): Pool {
     const all = pools.get(app) ?? new Set();
-    const files = [...(code?.files ?? [])];
+    const files = sources.flatMap(({ code }) => [...(code?.files ?? [])]);
     const fits = (pool: Pool) =>
       files.every(([url, content]) => Buffer.compare(pool.#files.get(url) ?? content, content) === 0);
     const pool = [...all].find(fits) ?? new Pool(all);

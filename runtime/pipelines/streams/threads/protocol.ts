@@ -14,6 +14,7 @@ import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { WrittenLine } from '../../../../core/hooks/context-log.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
 import type { RemoteThrow } from '../../../../core/hooks/step-calls.ts';
+import type { OperatorsPlace } from '../../base/config/compiled-operators.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { LargeState } from '../../base/pipeline-status.ts';
 import type { PluginSource } from '../../base/plugins/plugin-code.ts';
@@ -32,15 +33,26 @@ export interface Opening {
   readonly port: MessagePort;
 }
 
+export interface OperatorOrigin {
+  readonly source: PluginSource;
+  readonly plugin: string;
+  /** Its name in the hooks. */
+  readonly name: string;
+  /** As they are written. */
+  readonly options: unknown;
+}
+
 /** All that a thread needs to create a definition's steps. */
 export interface StepsOrigin {
   /** See `RELEASE`. */
   readonly release: string;
-  readonly source: PluginSource;
-  readonly plugin: string;
+  /** A stream is one. An rc file's are as it lists them. */
+  readonly operators: readonly OperatorOrigin[];
+  readonly place: OperatorsPlace;
+  readonly countsLate: boolean;
   readonly stepLines: readonly string[];
   readonly stepOptions: Readonly<Record<string, string>>;
-  readonly config: Pick<PipelineConfig, 'name' | 'storedName' | 'topic' | 'handling'>;
+  readonly config: Pick<PipelineConfig, 'name' | 'storedName' | 'topic' | 'to' | 'handling'>;
   readonly round: string | undefined;
   readonly statelessRuns: number;
   readonly directory: string;
@@ -75,7 +87,8 @@ export interface AppFacts {
 export interface Work {
   readonly facts: AppFacts;
   readonly table: number;
-  readonly limits: TimeLimits;
+  /** For each of the partition's tables. */
+  readonly limits: readonly TimeLimits[];
   readonly heldBecause: string | null;
   readonly hasTimeline: boolean;
   readonly isCareful: boolean;
@@ -99,6 +112,7 @@ export type Report =
 /** What the app's thread knows of a partition's table. */
 export interface TableSummary {
   readonly size: number;
+  readonly bytes: number;
   readonly changedBytes: number;
   /** By the position of their step. */
   readonly parts: readonly (StateSize | null)[];
@@ -114,13 +128,14 @@ export interface CopyHealth extends Pick<LoadedCopy, 'problem' | 'hasUnsaved'> {
 }
 
 export interface CopyNews extends CopyHealth {
-  readonly summary: TableSummary | null;
+  /** For each of the partition's tables. */
+  readonly summaries: readonly TableSummary[] | null;
 }
 
 export interface WorkDone<Result> extends CopyNews {
   readonly result: Result;
   readonly output: SentOutput;
-  readonly changes: SentChanges;
+  readonly changes: readonly SentChanges[];
   readonly page: EntryPage | null;
   readonly reports: readonly Report[];
   readonly remarks: readonly Remark[];
@@ -176,8 +191,8 @@ export interface WorkCalls {
   erase(work: Work, keys: SelectedKeys | null): Promise<WorkDone<boolean>>;
   edit(work: Work, edit: TableEdit): Promise<WorkDone<{ readonly next: string | null }>>;
   entries(table: number, page: NamePage): Promise<TableEntries>;
-  inspect(table: number, key: string, max: number): Promise<readonly InspectedItem[]>;
-  countDue(table: number, toMs: number, max: number): Promise<number>;
+  inspect(table: number, at: number, key: string, max: number): Promise<readonly InspectedItem[]>;
+  countDue(table: number, at: number, toMs: number, max: number): Promise<number>;
   /** Frees what `prepare` has made, after the batches that use it. */
   release(event: number): void;
 }
@@ -210,7 +225,8 @@ export interface SentCall {
 }
 
 export interface AppCalls {
-  log(of: 'pipeline' | 'steps', line: WrittenLine): void;
+  /** @param operator  null for the pipeline itself */
+  log(operator: string | null, line: WrittenLine): void;
   /** See `NotedResults`. */
   faultOf(outputs: SentEvents): Promise<string | null>;
   /** For each record: why the store of keys has no room for it, or null. */

@@ -8,7 +8,6 @@ import type { ChangedTable } from '../../../../core/events/operators/joined-chan
 import { type EntryPage, type EntryPlace, PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from '../../../../core/events/operators/state-log.ts';
 import { StateFullError, StateTable } from '../../../../core/events/operators/state-table.ts';
-import { STEPS_OPERATOR } from '../../../../core/events/plan/outline.ts';
 import { NEW_STORE } from '../../../../core/events/state/store-trust.ts';
 import { StoreDamageError, StoreReadError } from '../../../../core/events/store/ordered-store.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
@@ -25,6 +24,7 @@ let lastId = 0;
 export class RemoteTable extends StateTable {
   summary: TableSummary = {
     size: 0,
+    bytes: 0,
     changedBytes: 0,
     parts: [],
     outlook: null,
@@ -35,6 +35,10 @@ export class RemoteTable extends StateTable {
 
   override get size(): number {
     return this.summary.size;
+  }
+
+  override get bytes(): number {
+    return this.summary.bytes;
   }
 
   override get changedBytes(): number {
@@ -54,8 +58,9 @@ export class RemoteTable extends StateTable {
 
 export class RemoteState extends PartitionState {
   readonly id = ++lastId;
-  readonly table = new RemoteTable();
-  override readonly tables = [this.table];
+  override readonly tables: readonly RemoteTable[];
+  /** The first one. It has the failure of all. */
+  readonly table: RemoteTable;
   readonly session: Session;
   health: CopyHealth = { problem: null, hasUnsaved: false, failure: null };
   /** Where the page begins that the next batch brings along. */
@@ -63,8 +68,14 @@ export class RemoteState extends PartitionState {
   #last: (Pick<WorkDone<unknown>, 'changes' | 'page'> & { readonly from: EntryPlace | null }) | null = null;
   #restored: LoggedChange[] = [];
 
-  constructor(partition: number, session: Session) {
+  readonly #names: readonly string[];
+
+  /** @param names  of its tables, in the change log */
+  constructor(partition: number, names: readonly string[], session: Session) {
     super(partition, []);
+    this.#names = names;
+    this.tables = names.map(() => new RemoteTable());
+    this.table = this.tables[0] as RemoteTable;
     this.session = session;
   }
 
@@ -72,10 +83,10 @@ export class RemoteState extends PartitionState {
     return this.session.lost ?? this.table.failure;
   }
 
-  onNews({ problem, hasUnsaved, failure, summary }: CopyHealth & Partial<CopyNews>): void {
+  onNews({ problem, hasUnsaved, failure, summaries }: CopyHealth & Partial<CopyNews>): void {
     this.health = { problem, hasUnsaved, failure };
     this.table.failure = failure && new FAILURES[failure.kind](failure.message);
-    this.table.summary = summary ?? this.table.summary;
+    for (const [at, table] of this.tables.entries()) table.summary = summaries?.[at] ?? table.summary;
   }
 
   onWork({ changes, page }: WorkDone<unknown>, from: EntryPlace | null): void {
@@ -83,8 +94,10 @@ export class RemoteState extends PartitionState {
   }
 
   override changedTables(): readonly ChangedTable[] {
-    const changes = this.#last === null ? [] : receiveChanges(this.#last.changes);
-    return changes.length === 0 ? [] : [{ partition: this.partition, operator: STEPS_OPERATOR, changes }];
+    const { partition } = this;
+    return (this.#last?.changes ?? [])
+      .map((sent, at) => ({ partition, operator: this.#names[at] ?? '', changes: receiveChanges(sent) }))
+      .filter(({ changes }) => changes.length > 0);
   }
 
   override pageFrom(from: EntryPlace, max: number): EntryPage | null {

@@ -7,7 +7,7 @@ import { KeptBatch } from '../../../../core/events/operators/kept-batch.ts';
 import type { TableChange } from '../../../../core/events/operators/state-table.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import type { KeptChange, KeptChanges } from '../../../../core/events/results/kept-changes.ts';
-import { type ChainLink, OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import { OperatorError, type OperatorLink } from '../../../../core/hooks/operator-host.ts';
 import type { PlacedResult, SetAsideValue } from '../operators/bad-results.ts';
 import { type BatchOutput, inputTimesOf } from '../operators/batch-output.ts';
 import { plainThrowOf, throwIn } from '../operators/step-reports.ts';
@@ -36,7 +36,10 @@ interface SentKept extends Pick<KeptBatch, 'records' | 'chars'> {
   readonly others: Map<string, readonly KeptChange[]>;
 }
 
-type SentResult = Omit<PlacedResult, 'error'> & { readonly failure: Failure };
+type SentResult = Omit<PlacedResult, 'error'> & {
+  readonly failure: Failure;
+  readonly by: Pick<OperatorLink, 'name' | 'plugin'>;
+};
 
 /** @param encoded  from `encodeKept` */
 export function sendOutput(output: BatchOutput, encoded: KeptChanges | undefined): SentOutput {
@@ -52,6 +55,7 @@ export function sendOutput(output: BatchOutput, encoded: KeptChanges | undefined
         ({ error, ...result }): SentResult => ({
           ...result,
           failure: failureOf(error.cause),
+          by: { name: error.operator, plugin: error.plugin },
           thrown: plainThrowOf(throwIn(error)),
         }),
       ),
@@ -75,18 +79,14 @@ function sendKept({ records, chars }: KeptBatch, encoded: KeptChanges): SentKept
 }
 
 /** A tick adds the outputs of several partitions. */
-export function addOutput(
-  output: BatchOutput,
-  sent: SentOutput,
-  { link, partition }: { link: ChainLink; partition: number },
-): void {
+export function addOutput(output: BatchOutput, sent: SentOutput, partition: number): void {
   for (const emitted of receiveEvents<EmittedEvent>(sent.emitted)) {
     output.emitted.push(emitted);
     // To suspect too many costs only one careful run, after a refused commit.
     if (sent.hasResults) output.results?.outputs.push(emitted);
   }
-  for (const { failure, ...result } of receiveEvents<SentResult>(sent.badResults))
-    output.badResults.push({ ...result, error: new OperatorError(link, errorOf(failure)) });
+  for (const { failure, by, ...result } of receiveEvents<SentResult>(sent.badResults))
+    output.badResults.push({ ...result, error: new OperatorError(by, errorOf(failure)) });
   for (const value of receiveEvents<SetAsideValue>(sent.setAside)) output.setAside.push(value);
   if (sent.kept !== null) {
     const kept = output.kept instanceof EncodedKept ? output.kept : new EncodedKept('winners');

@@ -140,18 +140,21 @@ export class Session implements ThreadUser {
   async #load(): Promise<void> {
     const { origin, pool, mayFallBack } = this.#options;
     const tried = [...pool.importers];
-    const source = { ...pool.withAllCode(origin.source), importer: tried.at(-1) };
+    const operators = origin.operators.map((one) => {
+      return { ...one, source: { ...pool.withAllCode(one.source), importer: tried.at(-1) } };
+    });
+    const url = operators[0]?.source.url ?? '';
     const idPrefix = `${origin.idPrefix}t${this.id}-`;
-    const failure = await this.link.ask('load', { ...origin, source, idPrefix }, mayFallBack);
+    const failure = await this.link.ask('load', { ...origin, operators, idPrefix }, mayFallBack);
     this.#stopTimer();
     this.isLoaded = failure === null;
     if (failure === null) return;
-    const { message, importer = source.url } = failure;
+    const { message, importer = url } = failure;
     if (failure.hasOtherOption) {
       this.otherOption = message;
       return;
     }
-    if (importer === source.url || tried.includes(importer)) this.#fail(message);
+    if (importer === url || tried.includes(importer)) this.#fail(message);
     else this.#beginAt(importer, message);
     await this.#thread?.exited;
   }

@@ -6,6 +6,9 @@ import {
   threadsWithoutLog,
 } from '../../../../core/events/notices/idle-threads.ts';
 import { completing, type Remark } from '../../../../core/events/notices/remarks.ts';
+import { loggedNames } from '../../../../core/events/operators/state-log.ts';
+import type { InnerSteps } from '../../../../core/events/operators/step-counts.ts';
+import type { TimedOperator } from '../../../../core/events/operators/timed-operator.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import type { Operator, OperatorOutput } from '../../../../core/hooks/operator.ts';
@@ -16,7 +19,13 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { namedLog, writerOf } from '../../../events/shared/pipeline-log.ts';
 import { reportingWait } from '../../../kit/plugin-phases.ts';
-import { type CheckedPipeline, type CheckedStep, stepThreadsOf } from '../../base/config/check-pipelines.ts';
+import {
+  type CheckedPipeline,
+  type CheckedStep,
+  listedOperatorsOf,
+  stepThreadsOf,
+} from '../../base/config/check-pipelines.ts';
+import { placeOfOperators } from '../../base/config/compiled-operators.ts';
 import { RELEASE } from '../../base/handler/release.ts';
 import { threadSourceOf } from '../../base/plugins/handler-file.ts';
 import type { PluginSource } from '../../base/plugins/plugin-code.ts';
@@ -52,7 +61,10 @@ interface Services {
 export function threadsFor(definition: Definition, services: Services): StepThreads {
   const { checked, intake } = definition;
   const { name: pipeline, topic } = checked.config;
-  if (checked.operators[0]?.recipe.stateless === true || logsChanges(checked, intake.subscription, services.topics))
+  if (
+    checked.operators.every(({ recipe }) => recipe.stateless) ||
+    logsChanges(checked, intake.subscription, services.topics)
+  )
     return new DefinitionThreads(definition, services);
   return onAppThread({ ...threadsWithoutLog(topic), pipeline }, services);
 }
@@ -68,11 +80,14 @@ function onAppThread(why: Remark, { notices }: Services): StepThreads {
 }
 
 class DefinitionThreads implements StepThreads {
-  readonly host = hostOn(() => this.#sessions);
+  readonly host = hostOn(
+    () => loggedNames(this.#definition.checked.operators),
+    () => this.#sessions,
+  );
   readonly #definition: Definition;
   readonly #services: Services;
   readonly #step: CheckedStep<Operator>;
-  readonly #source: PluginSource;
+  readonly #operators: StepsOrigin['operators'];
   #calls: RemoteCalls | undefined;
   #opened: Sessions | null = null;
 
@@ -81,7 +96,12 @@ class DefinitionThreads implements StepThreads {
     this.#definition = definition;
     this.#services = services;
     this.#step = operators[0] as CheckedStep<Operator>;
-    this.#source = threadSourceOf(this.#step.source as PluginSource);
+    this.#operators = listedOperatorsOf(definition.checked).map(({ name, plugin, recipe, source, givenOptions }) => ({
+      source: threadSourceOf(source as PluginSource),
+      plugin,
+      name: recipe.storedName === undefined ? name : plugin,
+      options: givenOptions,
+    }));
   }
 
   get #sessions(): Sessions {
@@ -90,9 +110,8 @@ class DefinitionThreads implements StepThreads {
   }
 
   standIn(operator: Operator): Operator {
-    this.#calls =
-      operator.calls &&
-      new RemoteCalls(operator.calls.steps, this.#services.hooks.attemptContexts(), () => this.#sessions);
+    if (operator.calls === undefined) return readingSummaries(operator);
+    this.#calls = new RemoteCalls(operator.calls.steps, this.#services.hooks.attemptContexts(), () => this.#sessions);
     return { ...readingSummaries(operator), calls: this.#calls };
   }
 
@@ -101,7 +120,10 @@ class DefinitionThreads implements StepThreads {
     const { name: pipeline, stepTimeoutMs = STEP_TIMEOUT_MS } = checked.config;
     const threads = stepThreadsOf(checked);
     this.#opened = new Sessions({
-      pool: Pool.for(this.#services.topics, this.#source),
+      pool: Pool.for(
+        this.#services.topics,
+        this.#operators.map(({ source }) => source),
+      ),
       threads,
       partitions: intake.topic.propagator.partitionCount() ?? 1,
       subscription: intake.subscription,
@@ -135,14 +157,15 @@ class DefinitionThreads implements StepThreads {
 
   #originOf({ round, changesMax }: SiteParts): StepsOrigin {
     const { checked, intake, context } = this.#definition;
-    const { name, storedName, topic, handling } = checked.config;
+    const { name, storedName, topic, to, handling } = checked.config;
     return {
       release: RELEASE,
-      source: this.#source,
-      plugin: this.#step.plugin,
+      operators: this.#operators,
+      place: placeOfOperators(checked.config),
+      countsLate: context.countsLate === true,
       stepLines: this.#step.recipe.stepLines ?? [],
       stepOptions: this.#step.recipe.stepOptions ?? {},
-      config: { name, storedName, topic, handling },
+      config: { name, storedName, topic, to, handling },
       round,
       statelessRuns: context.statelessRuns ?? 0,
       directory: context.directory,
@@ -166,9 +189,9 @@ class DefinitionThreads implements StepThreads {
   }
 
   #appCalls({ seams, refused, newRoomCheck }: SiteParts): AppCalls {
-    const logs = { pipeline: writerOf(seams.log), steps: writerOf(namedLog(seams.log, `operator ${this.#step.name}`)) };
     return {
-      log: (of, line) => logs[of](line),
+      log: (operator, line) =>
+        writerOf(operator === null ? seams.log : namedLog(seams.log, `operator ${operator}`))(line),
       faultOf: async (outputs) => (await refused?.faultOf(receiveEvents<OperatorOutput>(outputs))) ?? null,
       checkRoom(records) {
         const check = newRoomCheck();
@@ -200,9 +223,9 @@ class DefinitionThreads implements StepThreads {
   }
 }
 
-function hostOn(sessions: () => Sessions): TableHost {
+function hostOn(names: () => readonly string[], sessions: () => Sessions): TableHost {
   const copyOf = (partition: number) =>
-    new RemoteCopy(new RemoteState(partition, sessions().of(partition)), () => sessions().onClosed(partition));
+    new RemoteCopy(new RemoteState(partition, names(), sessions().of(partition)), () => sessions().onClosed(partition));
   return {
     open: (plan, place) => copyOf(plan.partition).open(plan, place),
     empty: (partition) => copyOf(partition).openEmpty(),
@@ -216,18 +239,17 @@ function hostOn(sessions: () => Sessions): TableHost {
 /** The hold and `status` ask the definition about its tables. For those on a thread, their summaries have the answers. */
 function readingSummaries(operator: Operator): Operator {
   const { timed, steps } = operator;
-  if (timed === undefined || steps === undefined) return operator;
+  if (timed === undefined) return operator;
+  const isRemote = (table: unknown) => table instanceof RemoteTable;
+  const outlook: TimedOperator['outlook'] = (table) => (isRemote(table) ? table.summary.outlook : timed.outlook(table));
+  // A summary does not say when an entry expires, so the ticks go on.
+  const expiryMs = timed.expiryMs && (() => -Infinity);
+  const sizeOf: InnerSteps['sizeOf'] = (at, table) =>
+    (isRemote(table) ? table.summary.parts[at] : steps?.sizeOf(at, table)) ?? { entries: 0, bytes: 0 };
   return {
     ...operator,
-    timed: {
-      ...timed,
-      outlook: (table) => (table instanceof RemoteTable ? table.summary.outlook : timed.outlook(table)),
-    },
-    steps: {
-      ...steps,
-      sizeOf: (at, table) =>
-        table instanceof RemoteTable ? (table.summary.parts[at] ?? { entries: 0, bytes: 0 }) : steps.sizeOf(at, table),
-    },
+    timed: { ...timed, outlook, ...(expiryMs && { expiryMs }) },
+    ...(steps && { steps: { ...steps, sizeOf } }),
   };
 }
 

@@ -11,7 +11,6 @@ import type { NamePage, TableEdit, TableEntries } from '../../../../core/events/
 import { suspectOf } from '../../../../core/events/operators/thread-suspects.ts';
 import { countIn, EventRange, firstIn } from '../../../../core/events/records/event-range.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
-import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
 import type { Prepared } from '../../../../core/hooks/step-calls.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -154,9 +153,11 @@ export class ThreadSite implements StepSite {
     const { state } = place;
     if (!(state instanceof RemoteState)) return await this.#local.inspect(place, key, max);
     const late = AbortSignal.timeout(LOOK_MS);
-    return await raceAbort(state.session.link.ask('inspect', state.id, key, max), late).catch((error: unknown) => {
-      throw late.aborted ? new Error(`thread ${state.session.number} is busy`) : error;
-    });
+    return await raceAbort(state.session.link.ask('inspect', state.id, place.at, key, max), late).catch(
+      (error: unknown) => {
+        throw late.aborted ? new Error(`thread ${state.session.number} is busy`) : error;
+      },
+    );
   }
 
   async countDue(place: TablePlace, toMs: number, max: number): Promise<number> {
@@ -164,7 +165,7 @@ export class ThreadSite implements StepSite {
     if (!(state instanceof RemoteState)) return await this.#local.countDue(place, toMs, max);
     // As on this thread, a partition that is being loaded again is not counted.
     if (!this.#parts.states.has(state)) return 0;
-    return (await state.session.unlessLost(state.session.link.ask('countDue', state.id, toMs, max))) ?? 0;
+    return (await state.session.unlessLost(state.session.link.ask('countDue', state.id, place.at, toMs, max))) ?? 0;
   }
 
   /** Whether the results of their calls are on the thread of the table. If not, the calls begin again. */
@@ -198,16 +199,16 @@ export class ThreadSite implements StepSite {
     state.onWork(done, work.pageFrom);
     for (const report of done.reports) this.#onReport(state, report);
     if (done.output.hasState) output.states.set(partition, state);
-    addOutput(output, done.output, { link: this.#parts.links[0] as ChainLink, partition });
+    addOutput(output, done.output, partition);
     return done.result;
   }
 
-  #workOn({ id, table, partition, wantedPage }: RemoteState, { results }: BatchOutput): Work {
+  #workOn({ id, tables, partition, wantedPage }: RemoteState, { results }: BatchOutput): Work {
     const { states, clocks, replayClock, hasTimeline } = this.#parts;
     return {
       facts: this.#options.facts(),
       table: id,
-      limits: { ...table.limits },
+      limits: tables.map(({ limits }) => ({ ...limits })),
       heldBecause: states.heldBecause,
       hasTimeline: hasTimeline(),
       isCareful: results?.isCareful === true,

@@ -5,19 +5,18 @@ import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from '../../../../
 import { StateFullError, type StateTable } from '../../../../core/events/operators/state-table.ts';
 import { StoreReadError } from '../../../../core/events/store/ordered-store.ts';
 import { forgetKeyPartitions } from '../../../../core/hooks/keyed-operators.ts';
-import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+import type { OperatorLink } from '../../../../core/hooks/operator-host.ts';
 import { asError } from '../../../../core/kit/errors.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import type { LargeState } from '../../base/pipeline-status.ts';
 import { unlessFailed } from '../operators/held-clocks.ts';
-import { type LogPlace, largeStateOf, PartitionCopy } from '../tables/partition-copy.ts';
+import { type LogPlace, largeStateOf, PartitionCopy, type TablesOptions } from '../tables/partition-copy.ts';
 import type { CopyPlan } from '../tables/table-host.ts';
 import { tableMemory } from '../tables/table-memory.ts';
 import { openCopy } from '../tables/table-restore.ts';
 import type { CopyHealth, CopyNews, StepsOrigin, TableCalls, TableSummary } from '../threads/protocol.ts';
 
 export class OwnTables implements TableCalls {
-  readonly #operator: ChainLink['operator'];
+  readonly #links: readonly OperatorLink[];
   readonly #options: Parameters<typeof openCopy>[1];
   /** A checkpoint or a commit may still name one that is closed. */
   readonly #copies = new Map<number, PartitionCopy>();
@@ -25,10 +24,9 @@ export class OwnTables implements TableCalls {
   readonly #incomplete = new WeakSet<PartitionCopy>();
   #isClosed = false;
 
-  constructor({ name, operator, isStateless }: ChainLink, { config, storeDirectory }: StepsOrigin, seams: Seams) {
-    const tables = { operators: [name], stateful: isStateless ? [] : [name], guardsValues: false, hasParts: true };
-    this.#operator = operator;
-    this.#options = { ...tables, seams, directory: storeDirectory, pipeline: config.storedName };
+  constructor(links: readonly OperatorLink[], tables: TablesOptions, { config, storeDirectory }: StepsOrigin) {
+    this.#links = links;
+    this.#options = { ...tables, directory: storeDirectory, pipeline: config.storedName };
   }
 
   get largeState(): LargeState | null {
@@ -42,8 +40,9 @@ export class OwnTables implements TableCalls {
   }
 
   newsOf(copy: PartitionCopy): CopyNews {
-    const summary = unlessFailed(copy.state, () => this.#summaryOf(tableOf(copy)));
-    return { summary, ...healthOf(copy) };
+    const { state } = copy;
+    const summaries = unlessFailed(state, () => state.tables.map((table, at) => this.#summaryOf(table, at)));
+    return { summaries, ...healthOf(copy) };
   }
 
   async open(table: number, plan: CopyPlan, place: LogPlace): ReturnType<TableCalls['open']> {
@@ -81,7 +80,7 @@ export class OwnTables implements TableCalls {
   settle(table: number, how: Parameters<TableCalls['settle']>[1]): void {
     const copy = this.#copies.get(table);
     if (how !== 'undo') copy?.state[how]();
-    else if (copy !== undefined) tableOf(copy).undoTo({ length: 0 });
+    else for (const table of copy?.state.tables ?? []) table.undoTo({ length: 0 });
   }
 
   onCommitted(table: number, id: string): void {
@@ -115,10 +114,11 @@ export class OwnTables implements TableCalls {
     for (const table of this.#copies.keys()) await this.close(table);
   }
 
-  #summaryOf(table: StateTable): TableSummary {
-    const { timed, steps } = this.#operator;
+  #summaryOf(table: StateTable, at: number): TableSummary {
+    const { timed, steps } = (this.#links[at] as OperatorLink).operator;
     return {
       size: table.size,
+      bytes: table.bytes,
       changedBytes: table.changedBytes,
       outlook: timed?.outlook(table) ?? null,
       parts: steps?.outlines.map(({ hasState }, at) => (hasState ? steps.sizeOf(at, table) : null)) ?? [],
@@ -129,7 +129,7 @@ export class OwnTables implements TableCalls {
   }
 }
 
-export function tableOf({ state }: PartitionCopy): StateTable {
+function tableOf({ state }: PartitionCopy): StateTable {
   return state.tables[0] as StateTable;
 }
 

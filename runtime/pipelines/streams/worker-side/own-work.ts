@@ -4,7 +4,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { KeySelection, type SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { NamePage, TableEdit, TableEntries } from '../../../../core/events/operators/table-edit.ts';
-import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import type { KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
 import type { Prepared } from '../../../../core/hooks/step-calls.ts';
@@ -22,7 +21,7 @@ import { tableMemory } from '../tables/table-memory.ts';
 import type { BatchDone, SentBatch, TickDone, Work, WorkCalls, WorkDone } from '../threads/protocol.ts';
 import { receiveInput } from '../threads/sent-events.ts';
 import { sendChanges, sendOutput } from '../threads/sent-output.ts';
-import { type OwnTables, tableOf } from './own-tables.ts';
+import type { OwnTables } from './own-tables.ts';
 import type { Place, Surroundings } from './surroundings.ts';
 
 /** For an event that has ended this thread twice. Its batch fails it before any step. */
@@ -94,14 +93,14 @@ export class OwnWork implements WorkCalls {
     return this.#site.entries(this.#options.tables.copyOf(table).state, page);
   }
 
-  async inspect(table: number, key: string, max: number): Promise<readonly InspectedItem[]> {
+  async inspect(table: number, at: number, key: string, max: number): Promise<readonly InspectedItem[]> {
     const { state } = this.#options.tables.copyOf(table);
     // The next batch may change a value in place before the reply leaves.
-    return JSON.parse(JSON.stringify(await this.#site.inspect({ state, at: 0 }, key, max)));
+    return JSON.parse(JSON.stringify(await this.#site.inspect({ state, at }, key, max)));
   }
 
-  countDue(table: number, toMs: number, max: number): Promise<number> {
-    return this.#site.countDue({ state: this.#options.tables.copyOf(table).state, at: 0 }, toMs, max);
+  countDue(table: number, at: number, toMs: number, max: number): Promise<number> {
+    return this.#site.countDue({ state: this.#options.tables.copyOf(table).state, at }, toMs, max);
   }
 
   release(event: number): void {
@@ -121,17 +120,18 @@ export class OwnWork implements WorkCalls {
     const { state } = copy;
     const { pageFrom, facts } = work;
     surroundings.begin(work);
-    setLimits(state, work.limits);
+    for (const [at, { limits }] of state.tables.entries()) Object.assign(limits, work.limits[at]);
     const [result, output] = await act(state);
     const kept = await this.#encodeKept(output, work);
-    const changes = tableOf(copy).changes();
+    const changes = state.tables.map((table) => table.changes());
+    const count = changes.reduce((sum, { length }) => sum + length, 0);
     return {
       result,
       output: sendOutput(output, kept),
-      changes: sendChanges(changes),
+      changes: changes.map(sendChanges),
       page:
         pageFrom && output.states.size > 0
-          ? unlessFailed(state, () => state.pageFrom(pageFrom, facts.recordsMax - changes.length))
+          ? unlessFailed(state, () => state.pageFrom(pageFrom, facts.recordsMax - count))
           : null,
       ...tables.newsOf(copy),
       reports: surroundings.reports,

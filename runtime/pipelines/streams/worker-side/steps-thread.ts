@@ -27,7 +27,7 @@ class ServedDefinition {
   readonly #link: Link<AppCalls>;
   readonly #session: number;
   readonly #activity: Activity;
-  readonly #log = new LineLog((line) => this.#link.tell('log', 'pipeline', line));
+  readonly #log = new LineLog((line) => this.#link.tell('log', null, line));
   readonly #closing = new AbortController();
   readonly #queue = new SerialQueue();
   /** It stays pending if the load fails. The app's thread then ends this one. */
@@ -65,7 +65,8 @@ class ServedDefinition {
       this.#onLoaded(await loadSteps({ origin, link, session, activity, log, closing }, mayFallBack));
       return null;
     } catch (error) {
-      const importer = origin.source.pluginName === undefined ? undefined : importerIn(propertiesOf(error).cause);
+      const importer =
+        origin.operators[0]?.source.pluginName === undefined ? undefined : importerIn(propertiesOf(error).cause);
       return { message: messageOf(error), importer, hasOtherOption: error instanceof OtherOptionError };
     }
   }

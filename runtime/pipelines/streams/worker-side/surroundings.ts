@@ -3,11 +3,12 @@
  * and collects what they report for its reply.
  */
 
-import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
+import type { FollowNotices, NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { suspectNamed, suspectOf, TICK_SUSPECT } from '../../../../core/events/operators/thread-suspects.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import { FREE } from '../../../../core/events/time/held-partition.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
+import type { OperatorHost, OperatorSteps } from '../../../../core/hooks/operator-host.ts';
 import type { PluginLog, StepContext } from '../../../../core/hooks/steps.ts';
 import { InvariantViolation, invariant } from '../../../../core/kit/assert.ts';
 import { SYSTEM_SEAMS } from '../../../events/shared/seams.ts';
@@ -76,7 +77,7 @@ export class Surroundings {
     this.reports.push({ type: 'held', problem });
   }
 
-  context(): Partial<StepContext> {
+  context(): Partial<StepContext> & { readonly followNotices: FollowNotices } {
     return {
       mixedBy: () => this.work.facts.mixedBy,
       isWritten: (topic) => this.work.facts.writtenInputs.includes(topic),
@@ -91,7 +92,10 @@ export class Surroundings {
     };
   }
 
-  parts(): Pick<
+  /** @param firstClock  the index of the table that has the list of feeders */
+  parts(
+    firstClock: number,
+  ): Pick<
     StepParts,
     'states' | 'misses' | 'waitingResults' | 'hasTimeline' | 'haltIfBug' | 'replayClock' | 'onEvent' | 'clocks'
   > {
@@ -107,13 +111,13 @@ export class Surroundings {
       },
       replayClock: { beforeEvent: (delivery, state) => this.#replayClock?.beforeEvent(delivery, state) },
       onEvent: (delivery) => (this.#event = suspectOf(delivery)),
-      clocks: this.#clocks(),
+      clocks: this.#clocks(firstClock),
     };
   }
 
-  #clocks(): StepParts['clocks'] {
+  #clocks(firstClock: number): StepParts['clocks'] {
     return {
-      beforeEvent: ({ tables }) => noteFeeders(tables[0], this.work.seen),
+      beforeEvent: ({ tables }) => noteFeeders(tables[firstClock], this.work.seen),
       onApplied: (_, by, hasMoreDue) => {
         if (hasMoreDue || by === 'tick') this.reports.push({ type: 'applied', by, hasMoreDue });
       },
@@ -135,6 +139,15 @@ export class Surroundings {
       ...operator,
       apply: (event, scope) => this.#around(scope.partition, this.#event, () => operator.apply(event, scope)),
       ...(tick && { tick: (scope) => this.#around(scope.partition, TICK_SUSPECT, () => tick(scope)) }),
+    };
+  }
+
+  /** The same for the operators of an rc file. */
+  watchingAll(steps: OperatorSteps, host: OperatorHost): OperatorSteps {
+    return {
+      counts: steps.counts,
+      push: (event, place) => this.#around(host.state.partition, this.#event, () => steps.push(event, place)),
+      tick: (runningMs, only) => this.#around(host.state.partition, TICK_SUSPECT, () => steps.tick(runningMs, only)),
     };
   }
 

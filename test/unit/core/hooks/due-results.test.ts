@@ -5,14 +5,15 @@ import { PartitionState } from '../../../../core/events/operators/partition-stat
 import { StateFullError, type TableOptions } from '../../../../core/events/operators/state-table.ts';
 import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
-import { OperatorChain, OUTPUTS_MAX } from '../../../../core/hooks/operator-chain.ts';
+import { OUTPUTS_MAX } from '../../../../core/hooks/operator-host.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
 import window from '../../../../plugins/operators/window/index.ts';
 import { testTopology } from '../../../../runtime/app/testing.ts';
+import { hostOf } from '../../../../runtime/pipelines/streams/operators/links.ts';
 import { operatorBench, second } from '../../../support/operator-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
-const t = suite('hooks/operator-chain: results');
+const t = suite('hooks/operator-host: results');
 
 const MINUTE = { tumbling: { sizeMs: 60_000 } };
 const NOW_MS = Date.UTC(2024, 0, 2);
@@ -20,7 +21,7 @@ const NOW_MS = Date.UTC(2024, 0, 2);
 async function windowBefore(later: readonly Operator[], room?: TableOptions['room'], options: object = MINUTE) {
   const all = [(await operatorBench(window, options)).operator, ...later];
   const links = all.map((operator, at) => ({ name: `op${at}`, plugin: 'test', operator }));
-  const chain = new OperatorChain(links, (event) => completeEvent(event, { id: 'i', source: '/', time: second(0) }));
+  const chain = hostOf(links, { complete: (event) => completeEvent(event, { id: 'i', source: '/', time: second(0) }) });
   const state = new PartitionState(
     0,
     links.map(({ name }) => name),

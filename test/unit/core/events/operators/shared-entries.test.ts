@@ -8,9 +8,9 @@ import { keysIn, SHARED } from '../../../../../core/events/operators/shared-entr
 import { stateEvent } from '../../../../../core/events/operators/state-log.ts';
 import { StateTable } from '../../../../../core/events/operators/state-table.ts';
 import type { Operator } from '../../../../../core/hooks/operator.ts';
-import { OperatorChain } from '../../../../../core/hooks/operator-chain.ts';
 import { systemClock } from '../../../../../runtime/events/shared/seams.ts';
 import { EntryErase } from '../../../../../runtime/pipelines/streams/operators/entry-erase.ts';
+import { hostOf } from '../../../../../runtime/pipelines/streams/operators/links.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('shared entries');
@@ -34,7 +34,7 @@ t('an erase splits the entries that have its key, in commits of a bounded size, 
   for (let number = 0; number < 30; number += 1) table.put(groupOf(number), { keys: KEYS });
   table.put(groupOf(30), { keys: ['key2'] });
   table.commit();
-  const chain = new OperatorChain([{ name: 'op', plugin: 'op', operator }], (event) => event as CloudEvent);
+  const chain = hostOf([{ name: 'op', plugin: 'op', operator }], { complete: (event) => event as CloudEvent });
   const erase = new EntryErase({
     keys: new KeySelection({ keys: ['key1'] }),
     chain,

@@ -1,10 +1,11 @@
 import { type CloudEvent, completeEvent } from '../../../../core/events/envelope/envelope.ts';
 import { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Operator, OperatorOutput } from '../../../../core/hooks/operator.ts';
-import { type ChainOutput, OperatorChain, OperatorError, OUTPUTS_MAX } from '../../../../core/hooks/operator-chain.ts';
+import { type CompleteOutput, OperatorError, OUTPUTS_MAX } from '../../../../core/hooks/operator-host.ts';
+import { hostOf } from '../../../../runtime/pipelines/streams/operators/links.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
-const chain = suite('hooks/operator-chain');
+const chain = suite('hooks/operator-host');
 
 const DEFAULTS = { id: 'given', source: '/chain', time: '2024-01-01T00:00:00Z' };
 
@@ -15,14 +16,14 @@ function made(...operators: readonly Operator[]) {
     0,
     links.map(({ name }) => name),
   );
-  return { operators: new OperatorChain(links, (event) => completeEvent(event, DEFAULTS)), state };
+  return { operators: hostOf(links, { complete: (event) => completeEvent(event, DEFAULTS) }), state };
 }
 
 function event(id: string, more: Partial<CloudEvent> = {}): CloudEvent {
   return { specversion: '1.0', id, source: '/s', type: 't', ...more };
 }
 
-function told(outputs: readonly ChainOutput[]): readonly string[] {
+function told(outputs: readonly CompleteOutput[]): readonly string[] {
   return outputs.map(({ event: { id }, topic }) => (topic === null ? id : `${id} → ${topic}`));
 }
 
@@ -107,7 +108,7 @@ chain('what is no event, no list, or too much fails that event, by the name of w
 
 chain('an operator that says it is stateless may keep nothing', () => {
   const link = { name: 'op1', plugin: 'test', operator: counting(''), isStateless: true };
-  const operators = new OperatorChain([link], (one) => completeEvent(one, DEFAULTS));
+  const operators = hostOf([link], { complete: (one) => completeEvent(one, DEFAULTS) });
   const state = new PartitionState(0, ['op1']);
   assert.throws(() => operators.apply(event('1'), state, 0), /"count": this operator is declared stateless/);
 });

@@ -1,0 +1,97 @@
+/**
+ * Operators whose keys have to meet read all partitions in one process, as such a stream does. Their pipeline gets the generator `merge`,
+ * and the topic `<name>.merged`, which stores nothing.
+ *
+ * | operators | with one partition | with several |
+ * |---|---|---|
+ * | `by` of `window`, `join` or `lookup` | they need no merge | they merge |
+ * | `groupBy`, or state after `keyBy` | they merge, so that the topic can grow | they merge |
+ *
+ * A merge needs a durable topic, and takes the place of a generator.
+ */
+
+import { fieldOf, flowOf } from '../../../../core/events/plan/config-shape.ts';
+import { isPlain } from '../../../../core/events/plan/differences.ts';
+import { meetingIn } from '../../../../core/events/plan/meeting-keys.ts';
+import { mergedTopicOf } from '../../../../core/events/plan/outline.ts';
+import type { ConfigProblem } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { Config, PipelineConfig, StepConfig, TopicConfig } from './pipeline-config.ts';
+
+type Flow = Pick<Config, 'topics' | 'pipelines'>;
+
+export function needsMerge(pipeline: PipelineConfig): boolean {
+  const meeting = meetingIn(pipeline.operators);
+  return meeting !== null && canMerge(pipeline) && (meeting.by === null || partitionsOf(pipeline.propagator) !== 1);
+}
+
+function canMerge({ generator, propagator, overflow }: PipelineConfig): boolean {
+  return generator === null && overflow === 'wait' && ['log', 'kafka'].includes(propagator.use);
+}
+
+/** Null if only the broker knows. */
+function partitionsOf({ use, options }: StepConfig): number | null {
+  return Number(fieldOf(options, 'partitions')) || (use === 'kafka' ? null : 1);
+}
+
+/** For operators that would give wrong results, because they cannot merge. */
+export function meetingProblems(pipeline: PipelineConfig, index: number): Omit<ConfigProblem, 'origin'>[] {
+  const { operators, generator, propagator, topic } = pipeline;
+  const [meeting, partitions] = [meetingIn(operators), partitionsOf(propagator) ?? 1];
+  if (meeting === null || partitions === 1 || canMerge(pipeline) || mayShareKey(pipeline, meeting)) return [];
+  const remedy = ['log', 'kafka'].includes(propagator.use)
+    ? `no ${generator === null ? 'overflow' : 'generator'}, which needs a pipeline of its own then`
+    : 'the propagator log or kafka';
+  const expected = `one partition, or ${remedy}, because ${operators[meeting.at]?.use} needs the events of all partitions`;
+  return [
+    {
+      key: `pipelines[${index}].operators[${meeting.at}]`,
+      expected,
+      found: `${partitions} partitions in topic ${topic}`,
+    },
+  ];
+}
+
+/** Whether the pipeline's generator may give its events that part as their key. The operator warns if it sees otherwise. */
+function mayShareKey({ generator, operators }: PipelineConfig, { at, by }: { at: number; by: string | null }): boolean {
+  if (generator === null || by === null) return false;
+  const { keyedBy } = flowOf(generator);
+  // `replay` names its key as a column of the data.
+  if (keyedBy === undefined || by === keyedBy || by === `data.${keyedBy}`) return true;
+  return operators.slice(0, at).some((step) => flowOf(step).reshapes);
+}
+
+/** @param input  the pipeline's topic */
+export function withMergedOperators<Whole extends Flow>(
+  flow: Whole,
+  pipeline: PipelineConfig,
+  input: TopicConfig,
+): Whole {
+  const topic = mergedTopicOf(pipeline.name);
+  const propagator = withOnePartition(pipeline.propagator);
+  const generator = { use: 'merge', options: { inputs: [{ topic: pipeline.topic }] }, isOfOperators: true } as const;
+  return {
+    ...flow,
+    topics: { ...flow.topics, [pipeline.topic]: input, [topic]: { key: input.key, propagator } },
+    pipelines: flow.pipelines.map((one) => (one === pipeline ? { ...one, topic, propagator, generator } : one)),
+  };
+}
+
+/** The topic that the user has written for the pipeline. Null unless its operators merge. */
+export function mergedInputOf(generator: StepConfig | null): string | null {
+  if (generator?.isOfOperators !== true) return null;
+  return String(fieldOf(fieldOf(fieldOf(generator.options, 'inputs'), '0'), 'topic'));
+}
+
+export function withOnePartition(propagator: StepConfig): StepConfig {
+  return keepingAll({ ...propagator, options: { ...propertiesOf(propagator.options), partitions: 1 } });
+}
+
+/** Operators may give one key and one id to several outputs, and the handler has to get them all, from the first on. */
+export function keepingAll(propagator: StepConfig): StepConfig {
+  if (!isPlain(propagator.options)) return propagator;
+  const { cleanup: _, dedupeMs: __, from: ___, ...options } = propagator.options;
+  const { settings } = options;
+  if (!isPlain(settings) || !('cleanup.policy' in settings)) return { ...propagator, options };
+  return { ...propagator, options: { ...options, settings: { ...settings, 'cleanup.policy': 'delete' } } };
+}
