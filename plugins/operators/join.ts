@@ -19,6 +19,7 @@
  * too.
  */
 
+import type { StateStore } from 'threadkeeper/plugin';
 import {
   type CloudEvent,
   condition,
@@ -41,6 +42,7 @@ import {
 } from 'threadkeeper/plugin';
 import { hasFilledTime } from '../../core/events/envelope/envelope.ts';
 import { JoinSides } from '../../core/events/notices/join-sides.ts';
+import { type CellStore, opened } from '../../core/events/operators/cells.ts';
 import { AHEAD_FIELD, aheadRulesOf, DISCARDED_FIELD, setAside } from '../../core/hooks/keyed-operators.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 import { keyOfJoinEntry, type Side, SingleValues, type Waiting } from './shared/join-values.ts';
@@ -105,7 +107,8 @@ export default defineOperator({
     });
     const holds = options.hold ? 'watermark' : 'nothing';
     const goesAlone = sidesAlone(options);
-    const values = new SingleValues<WaitingEvent>({ goesAlone, repeatsPlaces: true });
+    const open = (state: CellStore) => new SingleValues<WaitingEvent>(state, { goesAlone, repeatsPlaces: true });
+    const values = (state: StateStore) => opened(state, open);
     const joining = new Joining({ ...options, ...aheadRulesOf(options.aheadMs, clock), holds }, values, log);
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);

@@ -73,7 +73,7 @@ export class PartitionState {
     }
     const savepoints: readonly Savepoint[] = this.tables.map((table) => table.savepoint());
     return () => {
-      for (const [index, table] of this.tables.entries()) table.undoTo(savepoints[index] ?? { length: 0 });
+      for (const [index, table] of this.tables.entries()) table.undoTo(savepoints[index] ?? 0);
     };
   }
 

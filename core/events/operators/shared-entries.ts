@@ -1,5 +1,5 @@
 /**
- * Entries of a step that hold the values of several keys (E717). All other entries belong to one key or to none.
+ * Entries of a step that hold the values of several keys (E717). No step writes new ones (plugins/compat/streams). All other entries belong to one key or to none.
  *
  * An erase and a growth go by keys, so they first have the step *split* such an entry. The change log keeps its earlier records, which
  * no step ever reads. So each record lists its keys in one form, and an erase finds them without the step.
@@ -19,10 +19,7 @@ export interface SharedValue {
   readonly keys: readonly string[];
 }
 
-/**
- * For a growth, it replaces the entry by entries that each have one key. For an erase, it drops the values of the `erased` keys, and keeps
- * the others together: an entry for each of those would multiply the records that the erase writes and reads.
- */
+/** Replaces the entry by entries that each have one key, and drops the values of the `erased` keys. */
 export type SplitEntry = (name: string, state: StateStore, erased?: ErasedKeys) => void;
 export type ErasedKeys = KeyMatcher;
 

@@ -9,7 +9,7 @@ const SHOWN_NAMES_MAX = 9;
 const BYTES = { header: 24, slot: 8, boxed: 16, collectionEntry: 40 };
 
 /** What V8 needs for an entry, besides its value and its key's characters. */
-const ENTRY_BYTES = 136;
+const ENTRY_BYTES = 200;
 
 /** An estimate of the memory that an entry of a table takes. */
 export function entryBytes(key: string, value: unknown): number {

@@ -1,11 +1,13 @@
 /**
- * Where the values of a join wait, and the plain way to store them: one by one.
+ * Where the values of a join wait.
  *
  * State: `l|r <key> <time> <source> <id>` holds a value and whether it had a partner; `x <time> …` lists them by time, to find expired ones.
  */
 
-import { type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
-import { type TimedEntry, TimeIndex } from '../../../core/events/operators/time-index.ts';
+import { timeKey, timeOfKey } from 'threadkeeper/plugin';
+import { TimedRows } from '../../../core/events/operators/cell-rows.ts';
+import { type Cell, type CellStore, opened } from '../../../core/events/operators/cells.ts';
+import { type TimedEntry, TimeIndex, type Timer } from '../../../core/events/operators/time-index.ts';
 
 export type Side = 'left' | 'right';
 
@@ -38,22 +40,23 @@ export interface Expired<Payload> {
   readonly hasMore: boolean;
 }
 
-/** The object holds only the layout. Each partition's values are in its state. */
+/** The values of one partition. */
 export interface JoinValues<Payload> {
   /** It replaces a value with the same side, key, time, source and id. */
-  put(state: StateStore, waiting: Waiting<Payload>): void;
-  count(state: StateStore, span: Span): number;
+  put(waiting: Waiting<Payload>): void;
+  /** Whether the span has at least so many. */
+  isFull(span: Span, max: number): boolean;
   /** Notes that they have a partner. @returns them by time, source and id */
-  match(state: StateStore, span: Span): readonly Waiting<Payload>[];
+  match(span: Span): readonly Waiting<Payload>[];
   /** In that order too. */
-  ofKey(state: StateStore, side: Side, key: string, max: number): readonly Waiting<Payload>[];
+  ofKey(side: Side, key: string, max: number): readonly Waiting<Payload>[];
   /** The time of the oldest value; Infinity if there is none. */
-  firstMs(state: StateStore): number;
+  readonly firstMs: number;
   /** No value that may be emitted on its own is earlier. It looks at the oldest `PEEK_MAX`. */
-  firstAloneMs(state: StateStore): number;
-  countDue(state: StateStore, untilMs: number, max: number): number;
+  firstAloneMs(): number;
+  countDue(untilMs: number, max: number): number;
   /** Removes some of the values up to that time. */
-  takeDue(state: StateStore, untilMs: number): Expired<Payload>;
+  takeDue(untilMs: number): Expired<Payload>;
 }
 
 export interface Layout {
@@ -63,125 +66,153 @@ export interface Layout {
   readonly repeatsPlaces: boolean;
 }
 
-export const PEEK_MAX = 32;
-export const SEPARATOR = '\u0000';
+const PEEK_MAX = 32;
+const SEPARATOR = '\u0000';
 const AFTER = '\u0001';
 const EXPIRIES = new TimeIndex({ prefix: `x${SEPARATOR}` });
 /** The value of an entry of the index whose name ends after the key. Most keys have one value on a side, so that is enough to find it. */
 const SHORT = 1;
 const LETTER: Readonly<Record<Side, string>> = { left: 'l', right: 'r' };
 
+const ROWS = {
+  left: TimedRows.opener(LETTER.left + SEPARATOR, '<row>\0<time>\0<rest>'),
+  right: TimedRows.opener(LETTER.right + SEPARATOR, '<row>\0<time>\0<rest>'),
+};
+const TIME_LENGTH = timeKey(0).length;
+const NONE: readonly never[] = [];
+const NOTHING_EXPIRED: Expired<never> = { alone: NONE, reachedMs: -Infinity, hasMore: false };
+
 type Stored = { readonly isMatched: boolean };
 
+/** No row can have a key with a `\0`, so the values of such a key go by their names. */
 export class SingleValues<Payload> implements JoinValues<Payload> {
+  readonly #state: CellStore;
   readonly #layout: Layout;
+  readonly #rows: Readonly<Record<Side, TimedRows>>;
+  readonly #expiries: Timer;
 
-  constructor(layout: Layout) {
+  constructor(state: CellStore, layout: Layout) {
+    this.#state = state;
     this.#layout = layout;
+    this.#rows = { left: opened(state, ROWS.left), right: opened(state, ROWS.right) };
+    this.#expiries = EXPIRIES.in(state);
   }
 
-  put(state: StateStore, waiting: Waiting<Payload>): void {
-    const { side, key, timeMs, payload, isMatched } = waiting;
-    const [own, place] = [keyPlace(side, key), placeOf(waiting)];
-    if (this.#layout.repeatsPlaces) {
-      state.put(place, { side, ...payload, isMatched });
-      state.put(EXPIRIES.nameOf(timeMs, place), place);
-      return;
+  put(waiting: Waiting<Payload>): void {
+    const { side, key, timeMs, source, id, payload, isMatched } = waiting;
+    const { repeatsPlaces } = this.#layout;
+    const stored = repeatsPlaces ? { side, ...payload, isMatched } : { isMatched, ...payload };
+    const hasRow = !key.includes(SEPARATOR);
+    const isShort = hasRow && !repeatsPlaces && this.#rows[side].between(key, timeMs, timeMs, 1).length === 0;
+    if (hasRow) this.#rows[side].put(key, timeMs, source + SEPARATOR + id, stored);
+    else this.#state.put(placeOf(waiting), stored);
+    if (isShort) this.#expiries.put(timeMs, keyPlace(side, key) + SEPARATOR, SHORT);
+    else if (repeatsPlaces) this.#expiries.put(timeMs, placeOf(waiting), placeOf(waiting));
+    else this.#listInFull(waiting);
+  }
+
+  /** Values of one key and time need an entry each, because the index bounds how many expire at once. */
+  #listInFull(waiting: Waiting<Payload>): void {
+    const { side, key, timeMs } = waiting;
+    const short = this.#expiries.find(timeMs, keyPlace(side, key) + SEPARATOR);
+    this.#expiries.put(timeMs, placeOf(waiting), 0);
+    if (short?.value !== SHORT) return;
+    short.set(undefined);
+    for (const cell of this.#rows[side].between(key, timeMs, timeMs))
+      this.#expiries.put(timeMs, placeOf(this.#waitingIn(side, cell)), 0);
+  }
+
+  isFull(span: Span, max: number): boolean {
+    const { side, key, fromMs, toMs } = span;
+    if (key.includes(SEPARATOR)) return (this.#state.countRange?.(...rangeOf(span)) as number) >= max;
+    return this.#rows[side].hasAtLeast(key, fromMs, toMs, max);
+  }
+
+  match(span: Span): readonly Waiting<Payload>[] {
+    const partners: Waiting<Payload>[] = [];
+    for (const cell of this.#within(span, Infinity)) {
+      const stored = cell.value as Stored;
+      partners.push(this.#waitingIn(span.side, cell));
+      if (!stored.isMatched) cell.set({ ...stored, isMatched: true });
     }
-    const isOnly = !key.includes(SEPARATOR) && this.count(state, { side, key, fromMs: timeMs, toMs: timeMs }) === 0;
-    state.put(place, { isMatched, ...payload });
-    if (isOnly) state.put(EXPIRIES.nameOf(timeMs, own + SEPARATOR), SHORT);
-    else listInFull(state, { timeMs, own, place });
+    return partners;
   }
 
-  has(state: StateStore, arrival: Arrival<Payload>): boolean {
-    return state.get(placeOf(arrival)) !== undefined;
+  ofKey(side: Side, key: string, max: number): readonly Waiting<Payload>[] {
+    return this.#within({ side, key, fromMs: -Infinity, toMs: 8e15 }, max).map((cell) => this.#waitingIn(side, cell));
   }
 
-  count(state: StateStore, span: Span): number {
-    const [from, below] = rangeOf(span);
-    return state.countRange?.(from, below) ?? state.range(from, below).length;
+  get firstMs(): number {
+    return this.#expiries.firstMs;
   }
 
-  match(state: StateStore, span: Span): readonly Waiting<Payload>[] {
-    return state.range(...rangeOf(span)).map(([place, stored]) => {
-      if (!(stored as Stored).isMatched) state.put(place, { ...(stored as Stored), isMatched: true });
-      return waitingAt(place, stored);
-    });
+  firstAloneMs(): number {
+    // Usually one of the first few decides.
+    for (let from = 0, max = 2; ; from = max, max *= 4) {
+      const oldest = this.#expiries.oldest(Infinity, max);
+      for (const entry of oldest.slice(from))
+        if (this.#listedBy(entry).some((cell) => this.#isAlone(sideAt(entry.rest), cell))) return entry.timeMs;
+      if (oldest.length < max || max >= PEEK_MAX) return oldest[PEEK_MAX - 1]?.timeMs ?? Infinity;
+    }
   }
 
-  ofKey(state: StateStore, side: Side, key: string, max: number): readonly Waiting<Payload>[] {
-    const own = keyPlace(side, key);
-    return state.range(own + SEPARATOR, own + AFTER, max).map(([place, stored]) => waitingAt(place, stored));
+  countDue(untilMs: number, max: number): number {
+    return this.#expiries.oldest(untilMs, max).length;
   }
 
-  firstMs(state: StateStore): number {
-    return EXPIRIES.firstMs(state);
-  }
-
-  /** Of the oldest `PEEK_MAX` values. */
-  oldestTimes(state: StateStore): number[] {
-    return EXPIRIES.peek(state, PEEK_MAX).map(({ timeMs }) => timeMs);
-  }
-
-  firstAloneMs(state: StateStore): number {
-    const oldest = EXPIRIES.peek(state, PEEK_MAX);
-    const first = oldest.find((entry) => listedBy(entry, state).some((listed) => this.#isAlone(listed)));
-    return (first ?? oldest[PEEK_MAX - 1])?.timeMs ?? Infinity;
-  }
-
-  countDue(state: StateStore, untilMs: number, max: number): number {
-    return EXPIRIES.countDue(state, untilMs, max);
-  }
-
-  takeDue(state: StateStore, untilMs: number): Expired<Payload> {
-    const { entries, reachedMs, hasMore } = EXPIRIES.takeDue(state, untilMs);
+  takeDue(untilMs: number): Expired<Payload> {
+    const { entries, reachedMs, hasMore } = this.#expiries.takeDue(untilMs);
+    if (entries.length === 0) return NOTHING_EXPIRED;
     const alone: Waiting<Payload>[] = [];
     for (const entry of entries) {
-      for (const listed of listedBy(entry, state)) {
-        state.delete(listed[0]);
-        if (this.#isAlone(listed)) alone.push(waitingAt(...listed));
+      const side = sideAt(entry.rest);
+      for (const cell of this.#listedBy(entry)) {
+        if (this.#isAlone(side, cell)) alone.push(this.#waitingIn(side, cell));
+        cell.set(undefined);
       }
     }
     return { alone, reachedMs, hasMore };
   }
 
-  #isAlone([place, { isMatched }]: Listed): boolean {
-    return !isMatched && this.#layout.goesAlone(sideAt(place));
+  #isAlone(side: Side, { value }: Cell): boolean {
+    return !(value as Stored).isMatched && this.#layout.goesAlone(side);
   }
-}
 
-type Listed = readonly [place: string, stored: Stored];
-
-/** What an entry of the index stands for. */
-function listedBy({ timeMs, rest, value }: TimedEntry, state: StateStore): readonly Listed[] {
-  if (value === SHORT) {
-    const lead = rest + timeKey(timeMs);
-    return state.range(lead + SEPARATOR, lead + AFTER) as readonly Listed[];
+  #within(span: Span, max: number): readonly Cell[] {
+    const { side, key, fromMs, toMs } = span;
+    if (!key.includes(SEPARATOR)) return this.#rows[side].between(key, fromMs, toMs, max);
+    return this.#state.range(...rangeOf(span), max).flatMap(([place]) => this.#named(place));
   }
-  const stored = state.get(rest) as Stored | undefined;
-  return stored === undefined ? [] : [[rest, stored]];
-}
 
-/** Values of one key and time need an entry each, because the index bounds how many expire at once. */
-function listInFull(state: StateStore, { timeMs, own, place }: { timeMs: number; own: string; place: string }): void {
-  const short = { timeMs, rest: own + SEPARATOR, value: SHORT };
-  const shortName = EXPIRIES.nameOf(timeMs, short.rest);
-  state.put(EXPIRIES.nameOf(timeMs, place), 0);
-  if (state.get(shortName) !== SHORT) return;
-  state.delete(shortName);
-  for (const [other] of listedBy(short, state)) state.put(EXPIRIES.nameOf(timeMs, other), 0);
+  /** What an entry of the index stands for. */
+  #listedBy({ timeMs, rest: place, value }: TimedEntry): readonly Cell[] {
+    const rows = this.#rows[sideAt(place)];
+    const end = place.indexOf(SEPARATOR, 2);
+    const key = place.slice(2, end);
+    if (value === SHORT) return rows.between(key, timeMs, timeMs);
+    const cell = rows.find(key, timeMs, place.slice(end + TIME_LENGTH + 2));
+    return cell !== undefined && place.startsWith(timeKey(timeMs), end + 1) ? [cell] : this.#named(place);
+  }
+
+  #named(place: string): readonly Cell[] {
+    const { table, prefix } = this.#state;
+    return this.#state.get(place) === undefined ? NONE : [table.named(prefix + place) as Cell];
+  }
+
+  #waitingIn(side: Side, cell: Cell): Waiting<Payload> {
+    const { row: key, timeMs, rest, value } = cell;
+    if (cell.family !== this.#rows[side]) return waitingAt(String(cell.name).slice(this.#state.prefix.length), value);
+    const idAt = rest.lastIndexOf(SEPARATOR) + 1;
+    const { isMatched } = value as Stored;
+    const source = rest.slice(0, idAt - 1);
+    return { side, key, timeMs, source, id: rest.slice(idAt), payload: value as Payload, isMatched };
+  }
 }
 
 /** Null for an entry that is neither a value nor in their index. */
 export function keyOfJoinEntry(name: string): string | null {
   const place = EXPIRIES.restOf(name) ?? name;
   return place[1] === SEPARATOR ? (place.split(SEPARATOR)[1] ?? null) : null;
-}
-
-/** The order of the index. */
-export function byTimeAndPlace(one: Arrival<unknown>, other: Arrival<unknown>): number {
-  return one.timeMs - other.timeMs || (placeOf(one) < placeOf(other) ? -1 : 1);
 }
 
 function placeOf({ side, key, timeMs, source, id }: Arrival<unknown>): string {

@@ -53,13 +53,13 @@ export class Joining<Payload> {
   readonly timed: TimedOperator;
   readonly #rules: JoinRules;
   readonly #clock: EventClock;
-  readonly #values: JoinValues<Payload>;
+  readonly #valuesIn: (state: StateStore) => JoinValues<Payload>;
 
-  constructor(rules: JoinRules, values: JoinValues<Payload>, log: PluginLog) {
+  constructor(rules: JoinRules, valuesIn: (state: StateStore) => JoinValues<Payload>, log: PluginLog) {
     const { outOfOrderMs, idleMs, aheadMs, distrustsAhead = false, holds } = rules;
     this.#rules = rules;
     this.#clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, distrustsAhead, onRestart: warnOnce(log), holds });
-    this.#values = values;
+    this.#valuesIn = valuesIn;
     this.timed = { holds, outlook: (state) => this.#outlook(state) };
   }
 
@@ -98,7 +98,7 @@ export class Joining<Payload> {
   }
 
   countDue(state: StateStore, watermarkMs: number, max: number): number {
-    return this.#values.countDue(state, watermarkMs - this.#rules.withinMs - 1, max);
+    return this.#valuesIn(state).countDue(watermarkMs - this.#rules.withinMs - 1, max);
   }
 
   /** A key's waiting values. It changes nothing. */
@@ -109,13 +109,13 @@ export class Joining<Payload> {
     show: (waiting: Waiting<Payload>) => Omit<InspectedItem, 'kind'>,
   ): readonly InspectedItem[] {
     return (['left', 'right'] as const)
-      .flatMap((side) => this.#values.ofKey(state, side, key, max))
+      .flatMap((side) => this.#valuesIn(state).ofKey(side, key, max))
       .map((one) => ({ kind: `${one.side} event, ${one.isMatched ? 'matched' : 'waiting'}`, ...show(one) }));
   }
 
   /** Removes values that can no longer find a partner. */
   #expire(state: StateStore, watermarkMs: number): Expired<Payload> {
-    return this.#values.takeDue(state, watermarkMs - this.#rules.withinMs - 1);
+    return this.#valuesIn(state).takeDue(watermarkMs - this.#rules.withinMs - 1);
   }
 
   /**
@@ -130,9 +130,9 @@ export class Joining<Payload> {
     const isExpired = timeMs < oldestMs;
     if (!isExpired) this.#checkRoom(state, arrival, watermarkMs);
     const span = { side: OTHER[side], key, fromMs: Math.max(oldestMs, timeMs - withinMs), toMs: timeMs + withinMs };
-    const partners = this.#values.match(state, span);
+    const partners = this.#valuesIn(state).match(span);
     const isMatched = partners.length > 0;
-    if (!isExpired) this.#values.put(state, { side, key, timeMs, source, id, payload, isMatched });
+    if (!isExpired) this.#valuesIn(state).put({ side, key, timeMs, source, id, payload, isMatched });
     return isExpired && !isMatched ? null : partners;
   }
 
@@ -143,7 +143,7 @@ export class Joining<Payload> {
     // Values that only a hold has kept count only against others of their kind.
     const unheldMs = (this.#clock.progress(state)?.freeMs ?? watermarkMs) - withinMs;
     const fromMs = Math.max(watermarkMs - withinMs, timeMs >= unheldMs ? unheldMs : timeMs - nearMs);
-    if (this.#values.count(state, { side, key, fromMs, toMs: timeMs + nearMs }) >= perKeyMax)
+    if (this.#valuesIn(state).isFull({ side, key, fromMs, toMs: timeMs + nearMs }, perKeyMax))
       throw new RangeError(`${perKeyMax} events of ${JSON.stringify(key)} already wait on the ${side}`);
   }
 
@@ -151,8 +151,8 @@ export class Joining<Payload> {
     const { withinMs, unmatched } = this.#rules;
     const reading = this.#clock.progress(state);
     if (reading === null) return null;
-    const dueMs = this.#values.firstMs(state) + withinMs + 1;
-    const timeMs = unmatched === 'none' ? Infinity : this.#values.firstAloneMs(state);
+    const dueMs = this.#valuesIn(state).firstMs + withinMs + 1;
+    const timeMs = unmatched === 'none' ? Infinity : this.#valuesIn(state).firstAloneMs();
     const pending = { timeMs, fromMs: timeMs };
     // A definition asks after each event, and one literal is faster than a spread.
     const { outOfOrderMs, idleMs, newestMs, atMs, freeMs, finalMs } = reading;

@@ -230,6 +230,11 @@ export function accumulate(
   return after;
 }
 
+/** For a session, whose aggregates get each value by a merge. A user's `reduce` can tell that from `accumulate`. */
+export function withValue(rules: AggregateRules, before: Accumulator, timed: TimedValue, pieces: Pieces): Accumulator {
+  return mergeAccumulators(rules, before, accumulate(rules, null, timed, pieces), pieces);
+}
+
 /** A deploy may add or remove `take` while a window is open. The extreme value stays, and a part that was not kept is null. */
 function stateFor({ by, take }: AggregateRule, stored: unknown = null): unknown {
   if (take !== null) return typeof stored === 'number' ? ([stored, 0, null] satisfies Extreme) : stored;

@@ -21,7 +21,7 @@ export const DISTINCT = spilling<string, Spilled>({
   begin: (sets) => ({ sets, count: 0 }),
   add(state, piece, pieces) {
     if (isIn(state.sets, piece, pieces)) return state;
-    pieces.put(state.sets[0], piece, 1);
+    pieces.add(state.sets[0], piece, 1);
     return { sets: state.sets, count: state.count + 1 };
   },
   // An exact count has to compare the sessions. It reads the smaller one, so a value is read again only when its session has doubled.
@@ -40,5 +40,6 @@ export const DISTINCT = spilling<string, Spilled>({
 });
 
 function isIn(sets: readonly SetId[], piece: string, pieces: Pieces): boolean {
-  return sets.some((set) => pieces.get(set, piece) !== undefined);
+  for (const set of sets) if (pieces.find(set, piece) !== undefined) return true;
+  return false;
 }

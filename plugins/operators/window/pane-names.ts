@@ -8,7 +8,6 @@
  */
 
 import { type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
-import { firstKeyIn } from '../../../core/events/operators/time-index.ts';
 import { SEPARATOR } from './windows.ts';
 
 const SERIES = `q${SEPARATOR}`;
@@ -24,7 +23,7 @@ const CHUNK_LENGTH = 4;
 
 /** The ids and values of a partition's series, in no useful order. */
 export function storedSeries(state: StateStore): readonly (readonly [id: string, value: unknown])[] {
-  if (firstKeyIn(state, SERIES, SERIES_END) === undefined) return [];
+  if (state.firstKey?.(SERIES, SERIES_END) === undefined) return [];
   return state.range(SERIES, SERIES_END).map(([name, value]) => [name.slice(SERIES.length), value]);
 }
 

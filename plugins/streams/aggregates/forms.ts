@@ -6,6 +6,7 @@
  */
 
 import type { StateStore } from 'threadkeeper/plugin';
+import { opened, pinned } from '../../../core/events/operators/cells.ts';
 import type { MovedEntry } from '../../../core/events/operators/moved-entries.ts';
 import type { AggregateRule } from '../../operators/window/aggregates.ts';
 
@@ -13,6 +14,7 @@ import type { AggregateRule } from '../../operators/window/aggregates.ts';
 export type Forms = Readonly<Record<string, string>>;
 
 export const ORIGINAL_FORMS = 'o';
+const ORIGINALS = pinned<Forms>(ORIGINAL_FORMS);
 /** No rule has this form. */
 const MIXED = 'mixed';
 const NONE: Forms = {};
@@ -27,7 +29,7 @@ export function markerOf(ruleId: string, form: string): string {
 }
 
 export function originalFormsIn(state: StateStore): Forms {
-  return (state.get(ORIGINAL_FORMS) as Forms | undefined) ?? NONE;
+  return opened(state, ORIGINALS).value ?? NONE;
 }
 
 /** The original forms after a deploy. */

@@ -60,11 +60,12 @@ export function topOfWindow(max: number): Aggregate {
       const { sets, count } = state;
       const piece = pieceOf(text);
       const leaders = leadersOf(state, max, pieces);
-      const before = pieces.get(sets[0], piece);
+      const known = pieces.find<number>(sets[0], piece);
       // Only sessions that have merged lately have several sets.
-      const isNew = before === undefined && (sets.length === 1 || !isIn(sets, piece, pieces));
-      const share = Number(before ?? 0) + weight;
-      pieces.put(sets[0], piece, share);
+      const isNew = known === undefined && (sets.length === 1 || !isIn(sets, piece, pieces));
+      const share = (known?.value ?? 0) + weight;
+      if (known === undefined) pieces.add(sets[0], piece, share);
+      else known.set(share);
       const total: Weighted = sets.length === 1 ? [text, share] : totalOf(sets, piece, pieces);
       return { sets, count: count + Number(isNew), leaders: raised(leaders, total, max) };
     },

@@ -9,7 +9,7 @@
  */
 
 import { fields, type StateStore, timeKey } from 'threadkeeper/plugin';
-import { DUE_MAX, firstKeyIn, TimeIndex } from '../../../core/events/operators/time-index.ts';
+import { DUE_MAX, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { DELETION_MS, wins } from '../../../core/events/state/kept-values.ts';
 import type { StoredRows } from '../../../core/hooks/backfill-access.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
@@ -229,7 +229,7 @@ function lookAgainTomorrow({ state, nowMs }: StepScope, group: string): void {
 }
 
 function hasErased(state: StateStore): boolean {
-  return firstKeyIn(state, ERASED, PAST_ERASED) !== undefined;
+  return state.firstKey?.(ERASED, PAST_ERASED) !== undefined;
 }
 
 /** @returns the groups that it has touched */

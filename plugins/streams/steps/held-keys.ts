@@ -9,8 +9,7 @@
 import type { KeyHolder } from '../../../core/events/operators/key-holder.ts';
 import type { TimedEntry, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import type { StepState } from '../step.ts';
-import { keyOfSingle } from './value-groups.ts';
-import { WAITING } from './waiting.ts';
+import { keyOfSingle, WAITING } from './waiting.ts';
 
 const HELD_MAX = 1000;
 

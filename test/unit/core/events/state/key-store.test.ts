@@ -94,7 +94,7 @@ t(
 );
 
 t('the table of an operator refuses new keys once its memory is used up, and still takes changes', () => {
-  const table = new StateTable({ room: ({ bytes }, more) => (bytes + more < 510_000 ? 'free' : 'full') });
+  const table = new StateTable({ room: ({ bytes }, more) => (bytes + more < 515_000 ? 'free' : 'full') });
   const fill = (): void => {
     for (let key = 0; key < 1000; key += 1) table.put(String(key), 'x'.repeat(10_000));
   };

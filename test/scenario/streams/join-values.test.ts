@@ -1,8 +1,7 @@
-/** The step `join` in a real process: what it writes on a backlog, and its groups after a restart, an erase and a growth. */
+/** The step `join` in a real process: its values after a restart, an erase and a growth. */
 
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { isShared } from '../../../core/events/operators/shared-entries.ts';
 import { readStateEvent } from '../../../core/events/operators/state-log.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
@@ -14,14 +13,12 @@ import { readVisible } from '../../support/topic-progress.ts';
 import { unchecked } from '../../support/unchecked.ts';
 import { at, numbers, timeAt } from './support.ts';
 
-const t = suite('scenario/streams/join-groups', { timeoutMs: 180_000 });
-/** Release 0.1.3 writes and deletes each value, and its entry in the index. */
-const FORMER_RECORDS = 4;
+const t = suite('scenario/streams/join-values', { timeoutMs: 180_000 });
 let folder: TemporaryDirectory;
 let app: Runtime;
 
 t.before.each(() => {
-  folder = makeTemporaryDirectory('join-groups');
+  folder = makeTemporaryDirectory('join-values');
 });
 t.after.each(async () => {
   await app.close();
@@ -69,17 +66,7 @@ async function namesOfRecords(): Promise<readonly string[]> {
 const upTo = (count: number): readonly number[] => Array.from({ length: count }, (_, at) => at + 1);
 const keyOf = (order: number): string => `order-${order}-key`;
 
-t("a backlog in which each pair has its own key takes under a fifth of 0.1.3's records of state", async () => {
-  await open(1);
-  const orders = upTo(6000);
-  await workOff(orders.flatMap((n) => [at(2 * n, keyOf(n), n), at(2 * n + 1, keyOf(n), -n)]));
-  await app.advanceTime('paid', timeAt(20_000));
-  assert.equal(await pairs(), orders.map((n) => JSON.stringify({ left: n, right: -n })).sort());
-  const { length } = await namesOfRecords();
-  assert.ok(length <= (2 * orders.length * FORMER_RECORDS) / 5, `${length} records`);
-});
-
-t('an erase writes a few records for each group that has an erased key, and none for its other values', async () => {
+t('an erase writes a few records for each erased key, and none for the others', async () => {
   await open(1);
   const orders = upTo(2000);
   const erased = orders.filter((n) => n % 50 === 0);
@@ -93,13 +80,12 @@ t('an erase writes a few records for each group that has an erased key, and none
   assert.equal(await pairs(), expected.sort());
 });
 
-t('groups on disk continue after a restart, an erase and a growth, and the erased key leaves no trace', async () => {
+t('values on disk continue after a restart, an erase and a growth, and the erased key leaves no trace', async () => {
   process.env.TK_TEST_OPERATOR_CACHE_BYTES = '20000';
   const pay = (orders: readonly number[]) => workOff(orders.map((n) => at(2000, keyOf(n), -n)));
   const orders = upTo(1200);
   await open(2);
   await workOff(orders.map((n) => at(n, keyOf(n), n)));
-  assert.ok((await namesOfRecords()).some(isShared));
   await app.stop();
   await open(2);
   await pay(orders.filter((n) => n % 4 === 0));

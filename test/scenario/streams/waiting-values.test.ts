@@ -1,9 +1,7 @@
-/** What `lookup` and `process` write for the values that wait, and their groups after an undo, a restart, an erase and a growth (E718). */
+/** The values that wait in `lookup` and `process`, through an undo, a restart, an erase and a growth. */
 
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { isShared } from '../../../core/events/operators/shared-entries.ts';
-import { readStateEvent } from '../../../core/events/operators/state-log.ts';
 import { StateTable } from '../../../core/events/operators/state-table.ts';
 import { UnavailableError } from '../../../core/hooks/index.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
@@ -19,13 +17,13 @@ import { readVisible } from '../../support/topic-progress.ts';
 import { unchecked } from '../../support/unchecked.ts';
 import { at, numbers, timeAt } from './support.ts';
 
-const t = suite('scenario/streams/value-groups', { timeoutMs: 180_000 });
+const t = suite('scenario/streams/waiting-values', { timeoutMs: 180_000 });
 let folder: TemporaryDirectory;
 let app: Runtime | undefined;
 let away: string | null;
 
 t.before.each(() => {
-  folder = makeTemporaryDirectory('value-groups');
+  folder = makeTemporaryDirectory('waiting-values');
   away = null;
 });
 t.after.each(async () => {
@@ -57,7 +55,7 @@ function commit(table: StateTable): readonly string[] {
   return names.filter((name) => !name.endsWith('!clock') && name !== '!read');
 }
 
-t('a value of lookup that is due at once changes no entry but the clocks', async () => {
+t('a value of lookup that is due at once changes no entry but the clocks and the counter', async () => {
   const priced = definePipeline('priced', (from) => {
     const all = from(numbers);
     const [sales, prices] = [all.filter((value) => value >= 0), all.filter((value) => value < 0, { deletes: false })];
@@ -68,17 +66,10 @@ t('a value of lookup that is due at once changes no entry but the clocks', async
   bench.feed(at(1, 'tea', 1));
   commit(bench.state);
   assert.equal(bench.feed(at(2, 'tea', 2))[0]?.event.data, { left: 2, right: -4 });
-  assert.equal(commit(bench.state), []);
-});
-
-t('a live value moves the cursor of a group, and does not write the group', async () => {
-  const bench = await operatorBench(sorting(100), undefined, new StateTable({ hasParts: true }));
-  for (const second of upTo(100)) bench.feed(at(second, 'tea', second));
-  assert.is(commit(bench.state).filter(isShared).length, 1);
-  for (const second of upTo(99)) {
-    assert.equal(bench.feed(at(100 + second, 'tea', 0))[0]?.event.data, second);
-    assert.equal(commit(bench.state).filter(isShared), []);
-  }
+  assert.equal(
+    commit(bench.state).map((name) => name.split('\0')[1]),
+    ['!next'],
+  );
 });
 
 t('values leave in the order of time and arrival, whatever the batches are, and whichever are undone', async () => {
@@ -97,7 +88,6 @@ t('values leave in the order of time and arrival, whatever the batches are, and 
         next += 1;
       }
       table.endEvent();
-      if (random.chance(0.01)) table.flush();
       if (random.chance(seed % 2 === 0 ? 0.02 : 0.1)) {
         commit(table);
         committed = { next, left: left.length };
@@ -120,8 +110,6 @@ t('values leave in the order of time and arrival, whatever the batches are, and 
       sorted.map(({ data }) => data),
       `seed ${seed}`,
     );
-    commit(table);
-    assert.equal(table.names().filter(isShared), []);
   }
 });
 
@@ -151,27 +139,8 @@ async function resultsOf(runtime: Runtime): Promise<Record<string, unknown[]>> {
   return results;
 }
 
-async function namesOfRecords(runtime: Runtime): Promise<readonly string[]> {
-  const names: string[] = [];
-  await readVisible(runtime, 'sorted.state', ({ event }) => void names.push(readStateEvent(event)?.key ?? ''));
-  return names.filter((name) => name !== '');
-}
-
-t("on a backlog, process writes under a fifth of 0.1.3's records of state", async () => {
-  const runtime = await open(3000, 1);
-  await workOff(
-    runtime,
-    upTo(12_000).map((n) => at(n, `k${n % 20}`, n)),
-  );
-  await runtime.advanceTime('sorted', timeAt(20_000));
-  assert.is(Object.values(await resultsOf(runtime)).flat().length, 12_000);
-  const { length } = await namesOfRecords(runtime);
-  // Release 0.1.3 writes and deletes nearly each of these values.
-  assert.ok(length <= 23_000 / 5, `${length} records`);
-});
-
 t(
-  'groups on disk continue after a restart, an erase, a growth and an outage, and the erased key leaves no trace',
+  'values on disk continue after a restart, an erase, a growth and an outage, and the erased key leaves no trace',
   async () => {
     process.env.TK_TEST_OPERATOR_CACHE_BYTES = '20000';
     const keyOf = (n: number): string => (n === 190 || n === 900 ? 'erased-key' : `k${n % 7}`);
@@ -179,10 +148,8 @@ t(
     const first = await open(1000, 2);
     await workOff(first, events.slice(0, 600));
     await workOff(first, events.slice(600, 1200));
-    assert.ok((await namesOfRecords(first)).some(isShared));
     await first.stop();
     const runtime = await open(1000, 2);
-    // Its first value has left, and is still in a group.
     await runtime.erase('erased-key', { topics: ['out'] });
     const paths = readdirSync(folder.path, { recursive: true, encoding: 'utf8' }).map((name) =>
       join(folder.path, name),
