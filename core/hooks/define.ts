@@ -34,6 +34,7 @@ import type { Storable } from './storable.ts';
 import { andThen, isTopicDefinition, type Maybe, type TopicRef } from './topic-definition.ts';
 import {
   type EmitsMatch,
+  type MayMisspell,
   type TaskMethods,
   type TasksMatch,
   type TypedBatchResult,
@@ -341,11 +342,12 @@ export function defineHandler<
   Options = undefined,
   State = unknown,
   Topic extends TopicRef = string,
-  const OfEvent extends TypedResult<State, Topic> = TypedResult<State, Topic>,
-  const OfTimer extends TypedResult<State, Topic> = TypedResult<State, Topic>,
-  const OfBatch extends TypedBatchResult = TypedBatchResult,
-  const OfFailure extends TypedResult<State, Topic> & FailureVerdict = TypedResult<State, Topic> & FailureVerdict,
-  const OfTask extends TypedResult<State, Topic> = TypedResult<State, Topic>,
+  const OfEvent extends MayMisspell<TypedResult<State, Topic>> = TypedResult<State, Topic>,
+  const OfTimer extends MayMisspell<TypedResult<State, Topic>> = TypedResult<State, Topic>,
+  const OfBatch extends MayMisspell<TypedBatchResult> = TypedBatchResult,
+  const OfFailure extends MayMisspell<TypedResult<State, Topic>> & FailureVerdict = TypedResult<State, Topic> &
+    FailureVerdict,
+  const OfTask extends MayMisspell<TypedResult<State, Topic>> = TypedResult<State, Topic>,
   TaskResult = unknown,
   TaskData = unknown,
   HasTasks extends boolean = boolean,

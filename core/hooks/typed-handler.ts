@@ -52,6 +52,17 @@ export interface TypedBatchResult
     Emitting,
     Pick<StatefulResult, 'replies'> {}
 
+interface LooseItem {
+  readonly topic?: TopicRef | undefined;
+  readonly event?:
+    | { readonly [Name in keyof EventInit as Exclude<Name, 'partitionKey'>]?: EventInit[Name] }
+    | undefined;
+  readonly idFrom?: string | undefined;
+}
+
+/** A result whose events may be misspelt. A broken constraint gives a long error about `create`, so `EmitsMatch` reports that instead. */
+export type MayMisspell<Result> = Omit<Result, 'events'> & { readonly events?: readonly LooseItem[] | undefined };
+
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
 type Returned<Result> = Result | undefined | void | Promise<Result | undefined | void>;
 
@@ -99,9 +110,8 @@ export type TaskMethods<HasTasks, State, OfTask, TaskResult, TaskData, Access> =
   | TypedTaskMethods<State, OfTask, TaskResult, TaskData, Access>
   | ([HasTasks] extends [true] ? never : Pick<Handler, 'close'>);
 
-type Emitted<Result> =
-  | (Result extends { readonly events?: infer Events } ? ItemOf<Events> : never)
-  | (Result extends { readonly tasks?: infer Tasks } ? RequestOf<ValueOf<Tasks>> : never);
+type Emitted<Result> = Result extends { readonly events?: infer Events } ? ItemOf<Events> : never;
+type Requested<Result> = Result extends { readonly tasks?: infer Tasks } ? RequestOf<ValueOf<Tasks>> : never;
 type ValueOf<Tasks> = Tasks extends object ? Tasks[keyof Tasks] : never;
 type RequestOf<Setting> = Setting extends { readonly request: infer Request } ? Request : never;
 type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never;
@@ -140,12 +150,28 @@ type TopicFault<One> = One extends { readonly topic: infer Topic extends TopicDe
     : `an emitted event does not match its topic: it has ${DataFault<Event, EventInitOf<Topic>['data']>}`
   : never;
 
-type Fault<One> = TopicFault<One> | (One extends { readonly event: infer Event } ? CapitalFault<Event> : never);
+/** One fault is enough, and the second may only follow from the first. */
+type FirstOf<First, Second> = [First] extends [never] ? Second : First;
+
+type Fault<One> = unknown extends One
+  ? never
+  : FirstOf<One extends { readonly event: infer Event } ? CapitalFault<Event> : never, TopicFault<One>>;
+
+/** The compiler infers `LooseItem` itself for a method that returns nothing. */
+type ShapeFault<One> = unknown extends One
+  ? never
+  : One extends { readonly topic: TopicRef; readonly event: { readonly type: string } }
+    ? never
+    : One extends { readonly topic: TopicRef; readonly event: object }
+      ? 'an emitted event has no type'
+      : [LooseItem, keyof LooseItem] extends [One, keyof One]
+        ? never
+        : 'an item of events needs the fields topic and event';
+
+type FaultIn<Result> = FirstOf<ShapeFault<Emitted<Result>>, Fault<Emitted<Result>> | Fault<Requested<Result>>>;
 
 /** Makes a fault the type of the definition's `name`. An error about the whole definition would fill the screen with its types. */
-export type EmitsMatch<Result> = [Fault<Emitted<Result>>] extends [never]
-  ? unknown
-  : { readonly name: Fault<Emitted<Result>> };
+export type EmitsMatch<Result> = [FaultIn<Result>] extends [never] ? unknown : { readonly name: FaultIn<Result> };
 
 type WrongTasks<Result, Data> = Result extends { readonly tasks?: infer Tasks }
   ? unknown extends Tasks

@@ -116,20 +116,36 @@ types('the message for a wrong emitted event or a wrong value of a znode names t
     import { defineHandler, defineZnode, fields, number } from 'threadkeeper/plugin';
     const schema = fields({ percent: number() });
     const topic = defineTopic('sales', schema);`;
-  const emitting = (event: string) =>
-    `${head} defineHandler({ name: 'a', create: () => ({ handle: () => ({ events: [{ topic, event: ${event} }] }) }) });`;
+  const returning = (events: string) =>
+    `${head} defineHandler({ name: 'a', create: () => ({ handle: () => ({ events: ${events} }) }) });`;
+  const emitting = (event: string) => returning(`[{ topic, event: ${event} }]`);
+  const sale = "{ type: 'sale', data: { percent: 1 } }";
   const printed = compile({
     lacking: emitting("{ type: 'sale', data: { precent: 1 } }"),
     wrong: emitting("{ type: 'sale', data: { percent: 'ten' } }"),
     capital: emitting("{ type: 'sale', notBefore: 'noon', data: { percent: 1 } }"),
+    key: emitting("{ type: 'sale', partitionKey: 'ada', data: { percent: 1 } }"),
+    type: emitting("{ tpye: 'sale', data: { percent: 1 } }"),
+    event: returning(`[{ topic, event: ${sale} }, { topic: 'log', evnet: ${sale} }]`),
+    topic: returning(`[{ topik: 'log', event: ${sale} }]`),
+    'untyped-list': returning('JSON.parse("[]")'),
+    'untyped-item': returning('[JSON.parse("{}")]'),
     untyped: emitting('JSON.parse("{}")'),
     znode: `${head} await defineApp().set(defineZnode('/sale', schema), { percent: 'ten' });`,
   });
   const errors = new Map(printed.split(/^(?=\S)/m).map((error) => [error.split('.')[0], error.trim()]));
-  assert.equal([...errors.keys()].sort(), ['capital', 'lacking', 'wrong', 'znode'], printed);
+  assert.equal(
+    [...errors.keys()].sort(),
+    ['capital', 'event', 'key', 'lacking', 'topic', 'type', 'wrong', 'znode'],
+    printed,
+  );
   assert.match(errors.get('lacking') ?? '', /^.{0,160}it has no data\.percent"'\.$/);
   assert.match(errors.get('wrong') ?? '', /^.{0,160}it has a wrong data\.percent"'\.$/);
   assert.match(errors.get('capital') ?? '', /^.{0,160}has notBefore: write notbefore.{0,40}$/);
+  assert.match(errors.get('key') ?? '', /^.{0,160}has partitionKey: write partitionkey.{0,40}$/);
+  assert.match(errors.get('type') ?? '', /^.{0,160}an emitted event has no type"'\.$/);
+  for (const field of ['event', 'topic'])
+    assert.match(errors.get(field) ?? '', /^.{0,160}needs the fields topic and event"'\.$/);
   assert.match(
     errors.get('znode') ?? '',
     /'percent' are incompatible\.\s+Type 'string' is not assignable to type 'number'\.$/,
