@@ -20,7 +20,7 @@ export interface ShopOptions extends Omit<AppOptions, 'config'> {
   /** It kills itself when it logs this. */
   readonly killedAt?: string;
   /** Default: the shop. */
-  readonly app?: 'shop' | 'waiting';
+  readonly app?: 'shop' | 'waiting' | 'open-streams';
 }
 
 interface Response {

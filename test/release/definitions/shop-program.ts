@@ -3,6 +3,7 @@
 import { writeSync } from 'node:fs';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { importEntry } from '../../support/releases.ts';
+import { openStreamsOf } from '../open-streams/pipelines.ts';
 import { definitionsOf } from './shop.ts';
 import { waitingDefinitionsOf } from './waiting.ts';
 
@@ -22,11 +23,18 @@ function killAt(step: string): void {
   process.kill(process.pid, 'SIGKILL');
 }
 
-const handlers = which === 'shop' ? await definitionsOf(root, names) : await waitingDefinitionsOf(root);
-const app = defineApp({ handlers, signals: false, env: {}, log, ...options });
+async function partsOf(): Promise<object> {
+  if (which === 'shop') return { handlers: await definitionsOf(root, names) };
+  if (which === 'waiting') return { handlers: await waitingDefinitionsOf(root) };
+  const { handlers, pipelines } = await openStreamsOf(root);
+  return { handlers, config: { ...options.config, pipelines } };
+}
+
+const app = defineApp({ signals: false, env: {}, log, ...options, ...(await partsOf()) });
 
 process.on('message', ({ id, call, args }: { id: number; call: string; args: unknown[] }) => {
-  Promise.resolve(Reflect.get(app, call).apply(app, args)).then(
+  const returned = Reflect.get(app, call).apply(app, args);
+  Promise.resolve(call === 'states' || call === 'read' ? Array.fromAsync(returned) : returned).then(
     (result) => process.send?.({ id, result: call === 'start' ? null : result }),
     (error: unknown) => process.send?.({ id, error: messageOf(error) }),
   );
