@@ -20,7 +20,6 @@ const QUICK_SIZES = { import: 2000, backlog: 2000, live: 1, calls: 500, instant:
 const SLOW_MS = 132_500;
 const NODE_FLAGS: Partial<Record<Load['kind'], string[]>> = {
   year: ['--max-old-space-size=256'],
-  writes: ['--conditions=threadkeeper-unpacked'],
 };
 const ROWS = {
   import: ['processor time for each imported hit, µs', 'aim: 90'],
@@ -34,8 +33,6 @@ const ROWS = {
   'sites bytes': ['the same, bytes in the state topic', 'floor: the baseline, plus a tenth for closed windows'],
   sorted: ['46 days of hits in order, µs', 'aim: 1.15 times that of 0.1.4'],
   shuffled: ['the same in a random order, µs. Release 0.1.4 drops most of them', 'aim: 3 times the row above'],
-  writes: ['puts and deletes for 1,000 hits, in order', 'floor: the baseline, plus the next row'],
-  closed: ['windows that close meanwhile', ''],
   year: ['a year of hourly history for 1,000 keys in a heap of 256 MiB: its peak use, MiB', 'floor: it fits'],
   live: ['ten hits per second over HTTP, % of a core', 'aim: 5'],
   calls: ['`mapAsync` with calls of 10 ms, % of what its 16 slots allow', 'aim: 90'],
@@ -78,10 +75,6 @@ function partsOf(sizes: typeof SIZES): Readonly<Record<string, (run: Run) => Pro
       const load = backlog(1, SLOW_MS);
       return { sorted: (await run(load)).figure, shuffled: (await run({ ...load, kind: 'shuffled' })).figure };
     },
-    async writes(run) {
-      const { figure, closed = 0 } = await run({ ...backlog(1, SLOW_MS), kind: 'writes' });
-      return { writes: 1000 * figure, closed: 1000 * closed };
-    },
     year: async (run) => ({ year: (await run({ kind: 'year', size: sizes.year })).figure }),
     live: async (run) => ({ live: (await run({ kind: 'live', size: sizes.live })).figure }),
     calls: async (run) => ({ calls: (await run({ kind: 'calls', size: sizes.calls })).figure }),
@@ -112,7 +105,7 @@ export async function liveTablesBench(options: BenchOptions): Promise<void> {
   const method = [
     has('import') &&
       `examples/analytics imports an access log of ${sizes.import.toLocaleString('en')} hits in a new process. Its country service responds from memory.`,
-    has('together', 'apart', 'dense', 'sites', 'order', 'writes') &&
+    has('together', 'apart', 'dense', 'sites', 'order') &&
       `The tables of examples/analytics, without its country service, catch up on ${sizes.backlog.toLocaleString('en')} stored hits.`,
     'Processor time covers all threads.',
   ]
@@ -124,8 +117,8 @@ export async function liveTablesBench(options: BenchOptions): Promise<void> {
   if (options.record) recordSection('live-tables', text);
   const writesMore = (row: string): boolean => {
     const [ours, theirs] = spreadsOf(row);
-    const allowed = { writes: spreadsOf('closed')[0]?.median, 'sites bytes': (theirs?.median ?? 0) / 10 }[row] ?? 0;
-    return /(bytes|writes)$/.test(row) && (ours?.median ?? 0) > (theirs?.median ?? Infinity) + allowed;
+    const allowed = row === 'sites bytes' ? (theirs?.median ?? 0) / 10 : 0;
+    return row.endsWith('bytes') && (ours?.median ?? 0) > (theirs?.median ?? Infinity) + allowed;
   };
   if (!isQuick && ((spreadsOf('disk')[0]?.median ?? 0) > 100 || Object.keys(ROWS).some(writesMore)))
     process.exitCode = 1;

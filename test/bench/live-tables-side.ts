@@ -11,30 +11,25 @@ import type { Stream } from 'threadkeeper/streams';
 import { accessLogOf, countryOf, seededHits } from '../programs/analytics-hits.ts';
 import { type Branch, dashboardOf, eventsOf, type Traffic } from '../programs/dashboard.ts';
 import { Prng } from '../simulation/prng.ts';
-import { countCalls } from '../support/count-calls.ts';
 import { bytesIn } from '../support/folder-bytes.ts';
 import { entryFile } from '../support/releases.ts';
 import { spreadOf } from './spread.ts';
-import { publish, workOff } from './streams/backlogs.ts';
+import { microsOf, publish, workOff } from './streams/backlogs.ts';
 
 export type Load =
   | { readonly kind: 'import' | 'live' | 'calls' | 'instant' | 'year'; readonly size: number }
-  | ({ readonly kind: 'backlog' | 'shuffled' | 'writes'; readonly branches: readonly Branch[] } & Traffic);
+  | ({ readonly kind: 'backlog' | 'shuffled'; readonly branches: readonly Branch[] } & Traffic);
 
 export interface Figures {
   readonly figure: number;
   /** Of a backlog: the bytes in the state topic for each hit. What else the process writes depends on the time that it takes. */
   readonly bytes?: number;
-  /** Of `writes`: the fixed windows that close, for each hit. */
-  readonly closed?: number;
 }
 
 type Hits = ReturnType<typeof eventsOf>;
 
 const [root = '', json = ''] = process.argv.slice(2);
-// The packed library hides the class whose calls `writes` counts.
-const conditions = process.execArgv.flatMap((flag) => /^--conditions=(.*)/.exec(flag)?.[1] ?? []);
-const importOf = (entry: string) => import(pathToFileURL(entryFile(root, entry, conditions)).href);
+const importOf = (entry: string) => import(pathToFileURL(entryFile(root, entry)).href);
 const { defineApp }: typeof import('threadkeeper') = await importOf('.');
 const { definePipeline }: typeof import('threadkeeper/streams') = await importOf('./streams');
 const importExample = (file: string) => import(pathToFileURL(join(root, 'examples/analytics', file)).href);
@@ -43,13 +38,6 @@ const HOUR_MS = 3_600_000;
 const CONCURRENCY = 16;
 const CALL_MS = 10;
 const INSTANT_ROUNDS = 3;
-
-async function microsOf(work: () => Promise<unknown>): Promise<number> {
-  const before = process.cpuUsage();
-  await work();
-  const { user, system } = process.cpuUsage(before);
-  return user + system;
-}
 
 /** The country service responds from memory, because its cost is not ours. */
 async function startExample() {
@@ -136,25 +124,6 @@ async function catchUp(events: Hits, branches: readonly Branch[]): Promise<Figur
   return { figure: micros / length, bytes: bytesIn('data/events/site.state') / length };
 }
 
-/** The puts and deletes in the table of the steps, for each hit. */
-async function countWrites(events: Hits, branches: readonly Branch[]): Promise<Figures> {
-  const { StateTable } = await import(pathToFileURL(join(root, 'dist/core/events/operators/state-table.js')).href);
-  const [{ length }, closed] = [events, closedIn(events)];
-  const counts = await countCalls(StateTable.prototype, ['put', 'delete'], () => catchUp(events, branches));
-  if (counts.put === 0) throw new Error('the app has used another class than the counted one');
-  return { figure: (counts.put + counts.delete) / length, closed: closed / length };
-}
-
-/** How many hours and days close. `days` and `visits` each have a window for a day. */
-function closedIn(events: Hits): number {
-  const windowsOf = (chars: number): number => {
-    const open = events.at(-1)?.time.slice(0, chars) ?? '';
-    return new Set(events.filter(({ time }) => time < open).map((hit) => hit.time.slice(0, chars) + hit.partitionkey))
-      .size;
-  };
-  return windowsOf('2024-01-01T00'.length) + 2 * windowsOf('2024-01-01'.length);
-}
-
 /** The peak of the used heap in MiB, while 1,000 keys get a history of so many hours, and then a late value for the first. */
 async function keepHours(hours: number): Promise<number> {
   const history = definePipeline('history', (from) =>
@@ -189,7 +158,7 @@ async function figuresOf(load: Load): Promise<Figures> {
     return { figure: await loads[load.kind](load.size) };
   }
   const events = load.kind === 'shuffled' ? shuffled(eventsOf(load)) : eventsOf(load);
-  return await (load.kind === 'writes' ? countWrites : catchUp)(events, load.branches);
+  return await catchUp(events, load.branches);
 }
 
 function shuffled(events: Hits): Hits {

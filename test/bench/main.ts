@@ -41,6 +41,7 @@ import { sqlTablesBench } from './sql-tables-bench.ts';
 import { startBench } from './start-bench.ts';
 import { stepThreadsBench } from './step-threads-bench.ts';
 import { stepsBench } from './steps-bench.ts';
+import { streamCostBench } from './stream-cost-bench.ts';
 import { streamsBench } from './streams-bench.ts';
 import { subscribersBench } from './subscribers-bench.ts';
 import { tenantsBench } from './tenants-bench.ts';
@@ -70,6 +71,7 @@ const BENCHES = {
   scale: scaleBench,
   chunks: chunksBench,
   streams: streamsBench,
+  'stream-cost': streamCostBench,
   'one-pipeline': onePipelineBench,
   'live-event': liveEventBench,
   'step-threads': stepThreadsBench,

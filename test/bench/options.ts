@@ -83,7 +83,7 @@ export const HELP = `npm run bench -- <name> [options]
   tenants     reading a backlog of 100,000 into the index (--only read), and 1,000,000 waiting jobs or tasks (--only memory)
   live-tables examples/analytics: an import and its disk (--only import), ten hits per second (live); the slots of mapAsync (calls),
               and its cost (instant); its tables on a backlog (together, apart), with 50 hits per second (dense) and 1,000 sites (sites),
-              in order and shuffled (order), and their puts and deletes (writes). Only if you name it: a year of history in 256 MiB (year). Separate several by |
+              in order and shuffled (order). Only if you name it: a year of history in 256 MiB (year). Separate several by |
   backfill    a backfill of 100,000 keys: its processor time beside a reprocess (--only cost), and the delay of live events (live).
               Only with --only memory: 5,000,000 keys in a heap of 256 MiB, which takes long (--quick: a hundredth of each)
               Only with --only added: how long live events wait while an added table gets the past of 5,000,000 keys
@@ -108,7 +108,10 @@ export const HELP = `npm run bench -- <name> [options]
               large, chain, nexmark, trickle or delay; or several, separated by |. --only backlog: the memory of merge over ten million events.
               --only queries: all with definePipeline but hopping, and large. --only tenfold: ten times the events, the keys or the total.
               The sides of a query stay warm, and take turns for --repeats rounds. --sizes N sets their bids. --quick counts no bytes.
-              --baseline takes several, with commas. Without --sides ours, it only counts their bytes
+              The four tables of examples/analytics: --only dashboard, sites, backfill, live-20 or live-2000.
+              --only aims: each load that has an aim, beside release 0.2.0 and Kafka Streams. --baseline takes several, with commas
+  stream-cost calls and allocations for each event of a dashboard and of a kept count. It fails if a count misses its floor.
+              --only dashboard, count, calls or heap. --quick: a third of the events, and no failure
   one-pipeline
               a definition with keep beside a handler with state: commits, bytes, topics and times. It fails if a count misses its floor
   live-event  one live event in a definition that merges, and in one that does not: messages to other threads, and processor time
@@ -141,7 +144,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20; tracing: 6)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: ^ begins a name, and $ ends it)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, host, live-event, one-pipeline, live-tables: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, stream-cost, host, live-event, one-pipeline, live-tables: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
   --sizes N,N          host: the jobs in the backlog (20000,200000; --quick: 2000). Below 20000, its other loads shrink too
   --warm-jobs N        host: the jobs that run before anything is measured (20000)

@@ -2,12 +2,14 @@
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { builtRelease, RELEASES } from '../support/releases.ts';
 import { conditions, showConditions } from './conditions.ts';
 import { type BenchOptions, UsageError } from './options.ts';
 import { recordSection, writeSamples } from './record.ts';
 import { measureKafkaStreams } from './rivals/kafka-streams.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
-import { type Figures, isQuery, LOADS, type Task, WINDOW_MS } from './streams/contracts.ts';
+import { AIMS, AIMS_RELEASE, aimsTable, RIVAL } from './streams/aims.ts';
+import { type Figures, LOADS, type Task, WINDOW_MS } from './streams/contracts.ts';
 import { inTurns, type NextTurn, runSide } from './streams/turns.ts';
 
 interface Side {
@@ -16,8 +18,7 @@ interface Side {
   readonly figures: Figures;
 }
 
-const AIMS = `Aims, as multiples of the time of Kafka Streams: 0.6× for tumbling, 1× for scan, rekeyed, early and filter, 1.3× for process and lookup, and 1.7× for join.
-Floors: scan, tumbling, rekeyed and filter write no more bytes than the last release.`;
+const FLOORS = 'Floors: scan, tumbling, rekeyed and filter write no more bytes than the last release.';
 
 type Load = Pick<Task, 'load' | 'tenfold'>;
 
@@ -25,6 +26,7 @@ const MAIN_QUERIES = ['scan', 'tumbling', 'rekeyed', 'lookup', 'early', 'filter'
 
 /** What `--only` takes besides the names of loads. */
 const GROUPS: Readonly<Record<string, readonly Load[]>> = {
+  aims: AIMS.map(({ load }) => ({ load })),
   queries: [...MAIN_QUERIES, 'large' as const].map((load) => ({ load })),
   tenfold: [
     ...(['scan', 'tumbling', 'rekeyed'] as const).map((load) => ({ load, tenfold: 'events' as const })),
@@ -49,11 +51,13 @@ export async function streamsBench(options: BenchOptions): Promise<void> {
   const { only, isQuick, sizes, repeats } = options;
   const loads = loadsOf(only);
   const bids = Math.ceil(Math.max(...sizes) / WINDOW_MS) * WINDOW_MS;
-  const sides = sidesOf(options);
+  const hasAims = only.split('|').includes('aims');
+  const baseline = options.baseline ?? (hasAims ? await builtRelease(RELEASES[AIMS_RELEASE]) : undefined);
+  const sides = sidesOf({ ...options, baseline });
   const taskOf = (load: Load): Omit<Task, 'directory'> => {
     // A round of that length warms up by itself.
     const size = load.tenfold === 'events' ? { bids: 10 * bids, rounds: 0 } : { bids, rounds: repeats };
-    return { ...load, ...size, countsBytes: !isQuick };
+    return { ...load, ...size, countsBytes: !isQuick && !hasAims };
   };
   // A query from an rc file takes turns with the same from `definePipeline`, too.
   for (const query of new Set(loads.map(queryOf))) {
@@ -65,7 +69,7 @@ export async function streamsBench(options: BenchOptions): Promise<void> {
   }
   const title = only === '' ? 'Streams' : `Streams: ${only.split('|').join(', ')}`;
   const text = [`## ${title}`, showConditions(taken), tableOf(sides)].join('\n\n');
-  process.stdout.write(`${text}\n\n${AIMS}\n`);
+  process.stdout.write(`${[text, aimsTable(sides), FLOORS].filter(Boolean).join('\n\n')}\n`);
   if (options.record) recordSection(title.toLowerCase().replace(/\W+/g, '-'), text);
 }
 
@@ -89,24 +93,15 @@ function sidesOf({ sides, baseline }: BenchOptions): readonly Side[] {
   });
   const baselines = (baseline?.split(',') ?? []).map((checkout) => own(versionOf(checkout), checkout));
   return [
-    ...(sides === 'both' ? baselines.map(onlyBytes) : baselines),
+    ...baselines,
     ...(sides === 'theirs' ? [] : [own('ours', join(import.meta.dirname, '../../..'))]),
-    ...(sides === 'ours' ? [] : [{ name: 'Kafka Streams', measure: measureKafkaStreams, figures: {} }]),
+    ...(sides === 'ours' ? [] : [{ name: RIVAL, measure: measureKafkaStreams, figures: {} }]),
   ];
 }
 
 /** It heads a column, and the name of a folder must not reach RESULTS.md. */
 function versionOf(checkout: string): string {
   return JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).version;
-}
-
-/** Beside Kafka Streams, a baseline is there for the floors. Those are counts, so one cold round is enough. */
-function onlyBytes(side: Side): Side {
-  const measure: Side['measure'] = async (task, nextTurn) => {
-    const figures = isQuery(task.load) ? await side.measure({ ...task, rounds: 0 }, nextTurn) : {};
-    return Object.fromEntries(Object.entries(figures).filter(([title]) => title.includes('bytes written')));
-  };
-  return { ...side, measure };
 }
 
 async function measureCheckout(checkout: string, task: Task, nextTurn: NextTurn): Promise<Figures> {

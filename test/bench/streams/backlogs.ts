@@ -29,14 +29,22 @@ export async function publish(
   }
 }
 
+/** The processor time of all threads. */
+export async function microsOf(work: () => Promise<unknown>): Promise<number> {
+  const before = process.cpuUsage();
+  await work();
+  const { user, system } = process.cpuUsage(before);
+  return user + system;
+}
+
 /** @returns the microseconds of all threads */
 export async function workOff(app: App, pipelines: readonly string[]): Promise<number> {
-  const before = process.cpuUsage();
-  for (const name of pipelines) await app.resume(name);
-  for (const name of pipelines) await app.catchUp(name);
-  const { user, system } = process.cpuUsage(before);
+  const micros = await microsOf(async () => {
+    for (const name of pipelines) await app.resume(name);
+    for (const name of pipelines) await app.catchUp(name);
+  });
   for (const name of pipelines) await app.pause(name);
-  return user + system;
+  return micros;
 }
 
 /** The queries take turns on the same stored events. */

@@ -47,9 +47,19 @@ export type Query = keyof typeof QUERIES;
 
 /** These windows come from an rc file. Each of `QUERIES` is a load too, with `definePipeline`. */
 const RC_LOADS = ['tumbling-rc', 'hopping-rc', 'rekeyed-rc'] as const;
+/** The titles of the loads in dashboards.ts. */
+export const DASHBOARDS = {
+  dashboard: 'a dashboard of four tables',
+  sites: 'the dashboard with 1,000 sites',
+  backfill: "a backfill of the dashboard's three histories",
+  'live-20': 'the dashboard, live, with 20 hits per second',
+  'live-2000': 'the dashboard, live, with 2,000 hits per second',
+};
+export type DashboardLoad = keyof typeof DASHBOARDS;
 export const LOADS = [
   ...(Object.keys(QUERIES) as Query[]),
   ...RC_LOADS,
+  ...(Object.keys(DASHBOARDS) as DashboardLoad[]),
   ...(['large', 'chain', 'nexmark', 'trickle', 'delay', 'backlog'] as const),
 ];
 export type LoadName = (typeof LOADS)[number];
@@ -80,8 +90,16 @@ export function factsOf(query: Query): QueryFacts {
   return QUERIES[query];
 }
 
+export function isDashboard(load: string): load is DashboardLoad {
+  return Object.hasOwn(DASHBOARDS, load);
+}
+
+export function microsTitleOf(title: string): string {
+  return `${title}: processor time for each event, µs`;
+}
+
 export function costFigures(title: string, micros: readonly number[], peakMib: number): Figures {
-  return { [`${title}: processor time for each event, µs`]: micros, [`${title}: peak MiB`]: [peakMib] };
+  return { [microsTitleOf(title)]: micros, [`${title}: peak MiB`]: [peakMib] };
 }
 
 export type Bid = ReturnType<typeof bidAt>;

@@ -29,6 +29,15 @@ function bytesUnder({ selfSize, children }: HeapProfiler.SamplingHeapProfileNode
   return children.reduce((bytes, child) => bytes + bytesUnder(child), selfSize);
 }
 
+/** On this thread, with the objects that are collected meanwhile. */
+export async function allocatedBytesOf(work: () => Promise<unknown>): Promise<number> {
+  const session = new Session();
+  session.connect();
+  await session.post('HeapProfiler.startSampling', SAMPLING);
+  await work();
+  return bytesUnder((await session.post('HeapProfiler.stopSampling')).profile.head);
+}
+
 /** A generator, a handler with state on a thread, and an observable, at 20 events per second. */
 export async function trickle(startApp: StartApp, { bids }: Task): Promise<Figures> {
   const count = Math.ceil(bids / 2000);
@@ -47,15 +56,11 @@ export async function trickle(startApp: StartApp, { bids }: Task): Promise<Figur
     }
   };
   await send(3 * count, 0);
-  const session = new Session();
-  session.connect();
   const before = counted();
-  await session.post('HeapProfiler.startSampling', SAMPLING);
-  await send(count, GAP_MS);
-  const { profile } = await session.post('HeapProfiler.stopSampling');
+  const bytes = await allocatedBytesOf(() => send(count, GAP_MS));
   return {
     'a trickle: syncs for each event': [(counted().syncs - before.syncs) / count],
-    'a trickle: KB allocated on the main thread for each event': [bytesUnder(profile.head) / 1024 / count],
+    'a trickle: KB allocated on the main thread for each event': [bytes / 1024 / count],
   };
 }
 

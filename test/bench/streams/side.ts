@@ -2,7 +2,17 @@
 
 import { importEntry } from '../jobs/ours.ts';
 import { mergeMemory, nexmark, type StartApp } from './backlogs.ts';
-import { type Figures, isQuery, type LoadName, type Query, type Task, WINDOW_MS } from './contracts.ts';
+import {
+  type DashboardLoad,
+  type Figures,
+  isDashboard,
+  isQuery,
+  type LoadName,
+  type Query,
+  type Task,
+  WINDOW_MS,
+} from './contracts.ts';
+import { measureDashboard } from './dashboards.ts';
 import { mergeDelay, trickle } from './live.ts';
 import { chain, fromRcFile, fromSteps, largeTotals, measure } from './queries.ts';
 
@@ -20,7 +30,7 @@ const startApp: StartApp = async (config) => {
   return app;
 };
 
-const RUNS: Record<Exclude<LoadName, Query>, () => Promise<Figures>> = {
+const RUNS: Record<Exclude<LoadName, Query | DashboardLoad>, () => Promise<Figures>> = {
   'tumbling-rc': () => measure(fromRcFile('tumbling'), startApp, task),
   'hopping-rc': () => measure(fromRcFile('hopping'), startApp, task),
   'rekeyed-rc': () => measure(fromRcFile('rekeyed'), startApp, task),
@@ -36,7 +46,10 @@ const RUNS: Record<Exclude<LoadName, Query>, () => Promise<Figures>> = {
   backlog: () => mergeMemory(startApp, task),
 };
 
-const { load } = task;
-const figures = await (isQuery(load) ? measure(fromSteps(load, await define()), startApp, task) : RUNS[load]());
-console.log(`\n${JSON.stringify(figures)}`);
+async function figuresOf(load: LoadName): Promise<Figures> {
+  if (isQuery(load)) return await measure(fromSteps(load, await define()), startApp, task);
+  return await (isDashboard(load) ? measureDashboard(load, await define(), startApp, task) : RUNS[load]());
+}
+
+console.log(`\n${JSON.stringify(await figuresOf(task.load))}`);
 process.exit(0);
