@@ -1,4 +1,4 @@
-/** The whole computation: from the hits of each site to four live tables. A hit is `{ ip, path, agent }`, and its key is its site. */
+/** The whole computation: from the hits of each site to four kept tables. A hit is `{ ip, path, agent }`, and its key is its site. */
 
 import { definePipeline } from 'threadkeeper/streams';
 import { countryOf } from './countries.mjs';

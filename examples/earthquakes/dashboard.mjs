@@ -1,4 +1,4 @@
-/** Two live tables: each area's last six hours, with their history, and each region's latest earthquake. */
+/** Two kept tables: each area's last six hours, with their history, and each region's latest earthquake. */
 
 import { definePipeline } from 'threadkeeper/streams';
 

@@ -1,5 +1,5 @@
 /**
- * `threadkeeper init [DIR]`: writes an app with a stream, a handler, a job, a workflow and a test into a new or existing project. If one of the
+ * `threadkeeper init [DIR]`: writes an app with a table, a stream, a handler, a job, a workflow and a test into a new or existing project. If one of the
  * files exists, it writes nothing. The rc file lists the pipelines, so that `threadkeeper start` can run the project too.
  */
 
@@ -58,6 +58,7 @@ export function runInit(directory: string): ExitCode {
       '',
       'While your app runs:',
       '  npx threadkeeper status   # what needs attention',
+      "  npx threadkeeper query 'select key, median(celsius) from readings group by key'",
       '  npx threadkeeper events reprocess greetings   # after a fix: compute its state again',
       `  npx threadkeeper events runs check jobs.${extension}   # before a deploy: do the open runs fit your new code?`,
     ].join('\n'),

@@ -18,7 +18,7 @@ export interface Ready
 
 interface SummaryOptions {
   /** The running configuration. */
-  readonly config: Pick<Config, 'ensemble' | 'pipelines'>;
+  readonly config: Pick<Config, 'ensemble' | 'pipelines' | 'tables'>;
   readonly hasColors: boolean;
 }
 
@@ -45,7 +45,7 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
   const commands = [
     ...(server === '' ? [] : [`cli -server ${server} ls /`]),
     `status${option}`,
-    ...firstQuery(pipelines, option),
+    ...firstQuery(config, option),
   ];
   return [
     `${style('green', 'ready')} in ${ready.ms} ms`,
@@ -61,17 +61,18 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
   ].join('\n');
 }
 
-/** A query of the first table that has a name. The name of another one may also be that of a topic. */
-function firstQuery(pipelines: readonly PipelineConfig[], option: string): readonly string[] {
-  const [table] = pipelines.flatMap((one) =>
+/** A query of the first SQL table, or else of the first kept table that has a name. That of another may also be the name of a topic. */
+function firstQuery({ tables = {}, pipelines }: SummaryOptions['config'], option: string): readonly string[] {
+  const kept = pipelines.flatMap((one) =>
     (definedSteps(one) ?? [])
       .flatMap((step) => /^keep ([\w.-]+)/.exec(step)?.slice(1) ?? [])
       .map((name) => `${one.name}/${name}`),
   );
+  const [table] = [...Object.keys(tables), ...kept];
   return table === undefined ? [] : [`query${option} 'select * from "${table}" limit 10'`];
 }
 
-/** The page, and the screen of each definition that has live tables. */
+/** The page, and the screen of each stream that has kept tables. */
 function pageRows(page: string, pipelines: readonly PipelineConfig[]): readonly SummaryLine[] {
   const keeping = pipelines.filter((one) =>
     (definedSteps(one) ?? one.operators.map(({ use }) => use)).some((step) => /^keep\b/.test(step)),

@@ -15,6 +15,7 @@ const configuration = (extension: string, data: string) => ({
   propagator: { use: 'log', options: { keepHandledMs: WEEK_MS } },
   timeline: { keepMs: WEEK_MS },
   plugins: [`./plugins/alarm.${extension}`],
+  tables: { readings: { rows: 'all', columns: { celsius: 'real' } } },
   pipelines: [
     { name: 'sensor', topic: 'readings', generator: { use: `./plugins/sensor.${extension}`, quietMs: 60_000 } },
     `./plugins/climate.${extension}`,
@@ -156,6 +157,8 @@ const streamsDemo = (extension: string) => `import { app } from './jobs.${extens
 
 // plugins/climate.${extension} emits the mean of the sensor's readings every two seconds.
 app.events('averages').subscribe(({ data }) => console.log(\`\${data.key}: \${data.celsius} °C\`));
+// The rc file declares a table over the readings. A live query emits its rows whenever they differ.
+app.query$('select max(celsius) record from readings').subscribe(([{ record }]) => console.log(\`record: \${record ?? 'none'}\`));
 console.log('Press Ctrl-C to stop.');
 `;
 

@@ -1,5 +1,5 @@
 /**
- * Backfills a live table: the form that shows what that replaces, and the line that says how it went.
+ * Backfills a kept table: the form that shows what that replaces, and the line that says how it went.
  * The pipeline's notice has the progress, whoever has started it.
  */
 

@@ -1,4 +1,4 @@
-/** Downloads a live table as CSV. The file is saved only once all its pages have arrived. */
+/** Downloads a kept table as CSV. The file is saved only once all its pages have arrived. */
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';

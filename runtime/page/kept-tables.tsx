@@ -1,4 +1,4 @@
-/** What a definition keeps: a live table for each `keep`, and charts of one key's history. */
+/** What a definition keeps: a kept table for each `keep`, and charts of one key's history. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -38,9 +38,9 @@ export function KeptTables({ pipeline, params, refresh }: KeptTablesProps): JSX.
   // A definition has one backfill at a time.
   const isBusy = isBackfilling(name) || notices.some(({ code }) => code === 'backfilling');
   return (
-    <section class="kept" aria-label="Live tables">
+    <section class="kept" aria-label="Kept tables">
       <header>
-        <h2>{tables.length === 1 ? 'Live table' : 'Live tables'}</h2>
+        <h2>{tables.length === 1 ? 'Kept table' : 'Kept tables'}</h2>
         <ul class="tabs" aria-label="Tables">
           {tables.map((one) => (
             <li key={one.name}>

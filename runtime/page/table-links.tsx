@@ -1,4 +1,4 @@
-/** Links from the opening view to the live tables. It is apart from those, whose code loads only when you open one. */
+/** Links from the opening view to the kept tables. It is apart from those, whose code loads only when you open one. */
 
 import type { JSX } from 'preact';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
@@ -12,7 +12,7 @@ export function TableLinks({ pipelines }: { readonly pipelines: readonly Pipelin
   if (all.length === 0) return null;
   return (
     <section class="card table-links" aria-label="Links to tables">
-      <b>Live tables</b>
+      <b>Kept tables</b>
       {all.slice(0, LINKS_SHOWN).map(({ name, table }) => (
         <a key={tableNameOf(name, table)} href={linkTo('pipelines', { name, table: table.name })}>
           <Icon name={table.hasHistory ? 'history' : 'table'} />

@@ -23,7 +23,7 @@ function configuration(ensemble: object, propagator: object): object {
   const [pipeline] = content.pipelines;
   const { key: _, ...options } = pipeline.generator.options;
   pipeline.generator.options = { ...options, loop: false, speed: 1e6 };
-  return { ...content, ensemble, propagator, topics: {}, pipelines: [pipeline] };
+  return { ...content, ensemble, propagator, topics: {}, tables: {}, pipelines: [pipeline] };
 }
 
 async function aggregates(config: object): Promise<readonly string[]> {

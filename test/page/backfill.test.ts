@@ -37,7 +37,7 @@ t.after(async () => {
   await served.runtime.close();
 });
 
-const tables = () => page.getByRole('region', { name: 'Live tables' });
+const tables = () => page.getByRole('region', { name: 'Kept tables' });
 const dialog = () => page.getByRole('dialog', { name: 'Backfill board/totals' });
 const progress = () => page.getByRole('progressbar', { name: 'Backfill' });
 const open = () => tables().getByRole('button', { name: 'Backfill' }).click();

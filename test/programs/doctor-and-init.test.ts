@@ -145,6 +145,9 @@ t('what init writes runs as it is', async () => {
   assert.match(made.stdout, 'node try-streams.mjs');
   await whileRunning({ cwd: shop, main: 'try-streams.mjs' }, async (prints) => {
     await prints(/^kitchen: 2[\d.]+ °C$/m);
+    await prints(/^record: 2\d$/m);
+    const [, statement = ''] = /threadkeeper query '(.*)'/.exec(made.stdout) ?? [];
+    assert.match((await typeCommand(['query', statement], { cwd: shop })).stdout, /^kitchen +2[\d.]+$/m);
   });
   assert.match(made.stdout, 'node --test test-jobs.mjs');
   const tested = await runThreadkeeper([], { cwd: shop, main: 'test-jobs.mjs' });

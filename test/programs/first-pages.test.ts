@@ -33,7 +33,29 @@ async function outputOf(options: CommandOptions, args: readonly string[] = []): 
   return stdout;
 }
 
-testPage('README.md', 'its first program prints what it shows, and continues after a kill', async (cwd) => {
+testPage(
+  'README.md',
+  'its table follows the events, answers the command, and continues after a kill',
+  async (cwd, { text }) => {
+    // It needs no other file.
+    rmSync(join(cwd, '.threadkeeperrc.json'));
+    // A live query may skip a result.
+    const rows = /^\[ \{ page: '\/', views: \d+ \} \]$/m;
+    const viewsIn = (line: string): number => Number(/\d+/.exec(line));
+    let shown = 0;
+    await whileRunning({ cwd, main: 'views.mjs' }, async (prints, program) => {
+      shown = viewsIn(await prints(new RegExp(rows.source.replace('\\d+', '([2-9]|\\d\\d+)'), 'm')));
+      const [, statement = ''] = /threadkeeper query '(.*)'/.exec(text) ?? [];
+      assert.match((await typeCommand(['query', statement], { cwd })).stdout, /^ada +\d{4}-/m);
+      await program.kill9();
+    });
+    await whileRunning({ cwd, main: 'views.mjs' }, async (prints) => {
+      assert.ok(viewsIn(await prints(rows)) >= shown);
+    });
+  },
+);
+
+testPage('README.md', 'its stream prints what it shows, and continues after a kill', async (cwd) => {
   // It needs no other file.
   rmSync(join(cwd, '.threadkeeperrc.json'));
   // `states$` emits the latest count, so it may skip one.

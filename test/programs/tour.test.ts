@@ -10,6 +10,7 @@ import { testTopology } from '../../runtime/app/testing.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
+import { blocksUnder } from '../support/page-files.ts';
 import { assertQuiet } from '../support/quiet.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -55,7 +56,7 @@ async function kafkaTopics({ stdout }: ThreadkeeperProcess): Promise<readonly (s
 }
 
 /** Waits for a window that has begun after this call, so an earlier process cannot have stored it. */
-async function assertLiveTable(demo: ThreadkeeperProcess): Promise<void> {
+async function assertKeptTable(demo: ThreadkeeperProcess): Promise<void> {
   const now = new Date().toISOString();
   await eventually(async () => {
     const [, start = ''] = /"start": ?"(.*?)"/.exec(await ask(demo, 'events state dashboard/areas California')) ?? [];
@@ -66,8 +67,21 @@ async function assertLiveTable(demo: ThreadkeeperProcess): Promise<void> {
   assert.not.match(await ask(demo, 'status --json'), /"late": ?[1-9]/);
 }
 
+/** The one that the demo prints, and those of the page. */
+async function assertQueries({ pid }: ThreadkeeperProcess): Promise<void> {
+  const shown =
+    blocksUnder('docs/getting-started.md', 'The demo')
+      .join()
+      .match(/(?<=threadkeeper query ').*(?=')/g) ?? [];
+  assert.ok(shown.some((statement) => statement.includes(' from quakes ')));
+  for (const statement of ['select * from "quakes" limit 10', ...shown]) {
+    const { stdout, stderr } = await typeCommand(['query', statement, '--pid', String(pid)]);
+    assert.match(stdout, /^key .*\n\w/, stderr);
+  }
+}
+
 t(
-  'it has live tables, state, timers, Kafka and ZooKeeper, and starts again on its data while optional ports are taken',
+  'it has a table, kept tables, state, timers, Kafka and ZooKeeper, and starts again on its data while optional ports are taken',
   async () => {
     const first = await startTour({ kafka: 0, ui: 0 });
     try {
@@ -78,7 +92,8 @@ t(
       });
       await eventually(async () => /"strongest":/.test(await ask(first, 'events state regions')), SLOWLY);
       await eventually(async () => /quiet/.test(await ask(first, 'events timers regions')), SLOWLY);
-      await assertLiveTable(first);
+      await assertKeptTable(first);
+      await assertQueries(first);
       assert.ok((await kafkaTopics(first)).includes('earthquakes'));
       assert.is(await first.signal('SIGINT'), 0);
       assertQuiet(first.stderr);
@@ -94,7 +109,7 @@ t(
       try {
         await eventually(() => second.stderr.includes(`Kafka port 127.0.0.1:${port} is in use`));
         assert.match(second.stderr, /the page cannot be served/);
-        await assertLiveTable(second);
+        await assertKeptTable(second);
         assert.ok((await kafkaTopics(second)).includes('earthquakes'));
         assert.is(String((await withClient(second, (client) => client.getData('/config'))).data), 'new_value');
       } finally {

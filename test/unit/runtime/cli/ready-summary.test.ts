@@ -61,7 +61,7 @@ t('people get addresses, pipelines, and commands to try', async () => {
   );
 });
 
-t('with a page, people get the address of each definition that has live tables', async () => {
+t('with a page, people get the address of each stream that has kept tables', async () => {
   const pipelines = [
     definePipeline('copy', (from) => from('keep').to('copies')),
     definePipeline('last', (from) => from('hits').keep()),
@@ -76,6 +76,13 @@ t('with a page, people get the address of each definition that has live tables',
   ]);
   assert.match(summary, `npx threadkeeper query --client-port 12181 'select * from "site/now" limit 10'`);
   assert.not.match(readySummary(ready, { config, hasColors: false }), 'tables');
+});
+
+t('the query to try is of a SQL table, if there is one', async () => {
+  const pipelines = [definePipeline('site', (from) => from('hits').keep({ name: 'now' }))];
+  const tables = { hits: { rows: 'all', columns: { path: 'text' } } } as const;
+  const { config } = await loadConfig({ cwd: '/srv', env: {}, inline: { pipelines, tables } });
+  assert.match(readySummary(ready, { config, hasColors: false }), `'select * from "hits" limit 10'`);
 });
 
 t.run();
