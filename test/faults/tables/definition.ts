@@ -10,6 +10,7 @@ import {
   type Step,
   type Table,
   type Topic,
+  TTL_MS,
   USER,
   type Value,
   type WindowStep,
@@ -46,13 +47,22 @@ function windowed(values: Values, { name, kind, early, rules }: WindowStep): Str
   return windows.reduce(USER.add, NOTHING).map(({ value, ...window }) => ({ ...window, ...value }));
 }
 
-function after(values: Values, step: Step, rows: () => Values): Stream<unknown> {
+function after(values: Values, step: Step, input: (topic: Topic) => Values): Stream<unknown> {
+  const rows = () => input('rows');
   const paired = ({ left, right }: { left: Value | null; right: Value | null }) => USER.paired(left, right);
   switch (step.type) {
     case 'filter':
       return step.isDefault ? values.filter(USER.accepts) : values.filter(USER.accepts, { deletes: step.deletes });
     case 'map':
       return values.map((value) => USER.scaled(value, step.factor));
+    case 'wrap':
+      return values.map(USER.wrapped);
+    case 'dedupe':
+      return values.dedupe({ name: step.name });
+    case 'merge':
+      return values.merge(input('hits'));
+    case 'expire':
+      return unchecked(values.keep({ name: step.name, ttlMs: TTL_MS }));
     case 'flatMap':
       return values.flatMap(USER.copies);
     case 'keyBy':
@@ -91,7 +101,7 @@ export function definitionOf(tables: readonly Table[], options: PipelineOptions 
     const streamOf = (topic: Topic, steps: readonly Step[]): Values => {
       const [id, last] = [JSON.stringify([topic, steps]), steps.at(-1)];
       const create = () =>
-        last ? after(streamOf(topic, steps.slice(0, -1)), last, () => streamOf('rows', [])) : from(topic);
+        last ? after(streamOf(topic, steps.slice(0, -1)), last, (other) => streamOf(other, [])) : from(topic);
       const stream: Values = shared.get(id) ?? unchecked(create());
       shared.set(id, stream);
       return stream;

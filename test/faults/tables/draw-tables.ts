@@ -15,8 +15,22 @@ const FIXED: readonly Kind[] = [
 const SESSION: Kind = { session: { gapMs: 9000 } };
 const DAY_MS = 86_400_000;
 const BY_GROUP: Step = { type: 'keyBy', by: 'group' };
-/** Its default is to delete. It also drops the zero of an empty group, which SQL does not have. */
+const WRAP: Step = { type: 'wrap' };
+const WHERE: Step = { type: 'filter', deletes: true, isDefault: false };
+/** Its default is to delete. */
 const HAVING: Step = { type: 'filter', deletes: true, isDefault: true };
+
+function fits(inner: Kind, outer: Kind): boolean {
+  if ('days' in inner) return 'days' in outer;
+  const spans = 'tumbling' in outer ? outer.tumbling : 'hopping' in outer ? outer.hopping : {};
+  return !('tumbling' in inner) || Object.values(spans).every((spanMs) => Number(spanMs) % inner.tumbling.sizeMs === 0);
+}
+
+/** Such a table is refused. */
+export function splitsWindow({ steps }: Table): boolean {
+  const [inner, outer] = steps.filter((step) => step.type === 'window');
+  return inner !== undefined && outer !== undefined && !fits(inner.kind, outer.kind);
+}
 
 /** The parts of a table. Steps with state get names that no other table has. */
 class Parts {
@@ -37,7 +51,7 @@ class Parts {
     return this.chance.chance(0.25) ? steps : [];
   }
 
-  named(type: 'scan' | 'process' | 'join' | 'lookup' | 'combineLatest'): Step {
+  named(type: Exclude<Extract<Step, { name: string }>['type'], 'window' | 'groupBy'>): Step {
     return { type, name: this.name() };
   }
 
@@ -59,6 +73,19 @@ class Parts {
     return this.chance.chance(0.5) ? [{ type: 'filter', deletes: this.chance.chance(0.7), isDefault: false }] : [];
   }
 
+  /** Steps that a deletion has to pass. Only `lookup` needs the times of the rows, so it comes before those that change them. */
+  between(lookups: readonly Step[]): readonly Step[] {
+    const often = (step: Step): readonly Step[] => (this.chance.chance(0.4) ? [step] : []);
+    const first = [...this.maybe(WRAP), ...this.maybe(this.named('dedupe')), ...lookups, ...this.maybe(WHERE)];
+    return [
+      ...first,
+      ...often(this.named('merge')),
+      ...often(this.named('combineLatest')),
+      ...this.maybe(WHERE),
+      ...this.maybe(WRAP),
+    ];
+  }
+
   groupBy(more: readonly Rule[] = []): Step {
     return { type: 'groupBy', name: this.name(), rules: this.rules(more) };
   }
@@ -66,6 +93,11 @@ class Parts {
   /** Its results may go to another step with state. */
   inner(kind = this.chance.pick(FIXED)): WindowStep {
     return { type: 'window', name: this.name(), kind, early: false, rules: this.rules() };
+  }
+
+  /** One that splits no result of this window. */
+  after({ kind: inner }: WindowStep): WindowStep {
+    return this.last(this.chance.pick(FIXED.filter((outer) => fits(inner, outer))));
   }
 
   last(kind = this.chance.pick(FIXED)): WindowStep {
@@ -82,7 +114,16 @@ const SHAPES = {
     ...parts.where(),
     parts.groupBy(ORDERED),
     ...parts.having(),
-    ...parts.maybe(HAVING, parts.groupBy()),
+    ...parts.maybe(...parts.maybe(WRAP), ...parts.maybe(parts.named('dedupe')), parts.groupBy()),
+  ],
+  deletions: (parts) => [...parts.where(), ...parts.between([]), ...parts.maybe(parts.groupBy())],
+  lookedUp: (parts) => [...parts.where(), ...parts.between([parts.named('lookup')]), ...parts.maybe(parts.groupBy())],
+  expiring: (parts) => [
+    ...parts.where(),
+    parts.named('expire'),
+    ...parts.maybe(WRAP),
+    ...parts.maybe(parts.named('lookup')),
+    parts.groupBy(),
   ],
   window: (parts) => [...parts.head(), { ...parts.last(), rules: parts.rules(ORDERED) }, ...parts.having()],
   copies: (parts) => [{ type: 'flatMap' }, parts.last(), ...parts.maybe({ type: 'map', factor: 2 })],
@@ -90,12 +131,16 @@ const SHAPES = {
     ...parts.head(),
     { ...parts.inner({ sliding: { sizeMs: 25_000 } }), rules: parts.rules(ORDERED) },
     ...parts.having(),
+    ...parts.maybe(parts.groupBy()),
   ],
   reduce: (parts) => [...parts.head(), { ...parts.last(), rules: ['reduce'] }],
   scan: (parts) => [...parts.head(), parts.named('scan')],
   session: (parts) => [...parts.head(), parts.last(SESSION)],
   emitted: (parts) => [...parts.head(), parts.last(), { type: 'to' }],
-  windows: (parts) => [parts.inner(parts.chance.pick([SESSION, ...FIXED])), ...parts.maybe(BY_GROUP), parts.last()],
+  windows(parts) {
+    const inner = parts.inner(parts.chance.pick([SESSION, ...FIXED]));
+    return [inner, ...parts.maybe(BY_GROUP), parts.after(inner)];
+  },
   windowGroups: (parts) => [parts.inner(), { type: 'keyBy', by: 'window' }, parts.groupBy()],
   join: (parts) => [parts.named('join'), parts.last()],
   lookup: (parts) => [parts.named('lookup'), ...(parts.chance.chance(0.7) ? [parts.last()] : [])],
@@ -107,7 +152,18 @@ const SHAPES = {
 export type Shape = keyof typeof SHAPES;
 
 /** Right in any order of arrival. */
-export const PROMPT_SHAPES: readonly Shape[] = ['keep', 'rows', 'groups', 'window', 'window', 'copies', 'sliding'];
+export const PROMPT_SHAPES: readonly Shape[] = [
+  'keep',
+  'rows',
+  'groups',
+  'deletions',
+  'window',
+  'window',
+  'copies',
+  'sliding',
+];
+/** They read `rows`, and a row may leave at each of their steps. */
+export const ROW_SHAPES: readonly Shape[] = ['rows', 'groups', 'deletions', 'lookedUp', 'expiring'];
 export const ALL_SHAPES = (Object.keys(SHAPES) as readonly Shape[]).filter((shape) => shape !== 'limits');
 /** They need a hit before each row: see `hasOneOrder` in judge.ts. */
 export const LIMIT_SHAPES: readonly Shape[] = ['limits', 'limits', 'latest', 'window'];
@@ -127,7 +183,7 @@ export function drawTable(chance: Prng, name: string, shapes: readonly Shape[]):
   const fitted = steps.map((step) =>
     shape === 'emitted' && isFixed(step) && 'hopping' in step.kind ? { ...step, early: false } : step,
   );
-  return withHistory(chance, { name, from: shape === 'rows' || shape === 'groups' ? 'rows' : 'hits', steps: fitted });
+  return withHistory(chance, { name, from: ROW_SHAPES.includes(shape) ? 'rows' : 'hits', steps: fitted });
 }
 
 /** A table that shares the first step with state of `other`. Null if it has no such step. */
@@ -136,8 +192,9 @@ export function drawBranch(chance: Prng, name: string, other: Table, mayWindow: 
   const shared = other.steps[at];
   if (shared === undefined) return null;
   const hasWindow = mayWindow && isFixed(shared) && !shared.early && chance.chance(0.5);
-  const tail: Step = hasWindow ? new Parts(chance, name).last() : { type: 'map', factor: 5 };
-  if (shared.type === 'join') return null;
+  const tail: Step = hasWindow ? new Parts(chance, name).after(shared) : { type: 'map', factor: 5 };
+  // A later `keep` does not forget, and a `merge` has the name of its first table.
+  if (['join', 'expire', 'merge'].includes(shared.type)) return null;
   return withHistory(chance, { name, from: other.from, steps: [...other.steps.slice(0, at + 1), tail] });
 }
 

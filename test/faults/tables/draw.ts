@@ -8,7 +8,9 @@ import {
   drawTable,
   LIMIT_SHAPES,
   PROMPT_SHAPES,
+  ROW_SHAPES,
   type Shape,
+  splitsWindow,
 } from './draw-tables.ts';
 import type { Action, Event, Move, Story, Table, Topic } from './story.ts';
 
@@ -48,7 +50,7 @@ class Author {
   constructor(chance: Prng, draws: readonly Draw[]) {
     this.#chance = chance;
     this.#draws = draws;
-    this.#shapes = chance.chance(0.1) ? LIMIT_SHAPES : chance.pick([PROMPT_SHAPES, ALL_SHAPES, ALL_SHAPES]);
+    this.#shapes = chance.chance(0.1) ? LIMIT_SHAPES : chance.pick([PROMPT_SHAPES, ROW_SHAPES, ALL_SHAPES, ALL_SHAPES]);
   }
 
   story(): Story {
@@ -117,6 +119,7 @@ class Author {
       ...table,
       steps: table.steps.map((step) => (step === old && next) || step),
     });
+    if ([...this.#tables, ...this.#removed].map(edit).some(splitsWindow)) return this.#tables;
     this.#hasChanged = true;
     this.#removed.splice(0, Infinity, ...this.#removed.map(edit));
     return this.#tables.map(edit);
@@ -158,7 +161,7 @@ class Author {
       const second = chance.chance(0.15) ? to : chance.between(from, to);
       if (this.#usedSeconds.has(second)) return [];
       this.#usedSeconds.add(second);
-      const topic = only ?? (chance.chance(0.35) ? 'rows' : 'hits');
+      const topic = only ?? (chance.chance(this.#shapes === ROW_SHAPES ? 0.7 : 0.35) ? 'rows' : 'hits');
       if (topic === 'hits' || this.#shapes !== LIMIT_SHAPES) return this.#event(topic, second);
       const hit = second % 5 === 0 || second === from ? [] : this.#events(1, second - 1, second - 1, 'hits');
       return hit.length === 0 ? [] : [...hit, this.#event(topic, second)];

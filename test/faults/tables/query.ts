@@ -14,6 +14,7 @@ import {
   type Step,
   type Table,
   type Topic,
+  TTL_MS,
   USER,
   type Value,
   type WindowStep,
@@ -26,6 +27,10 @@ interface Item<Held = Value | null> {
   readonly key: string;
   readonly timeMs: number;
   readonly value: Held;
+  /** Its null deletes only a row that its own branch has written. */
+  readonly isOwn?: boolean;
+  /** What a step that takes events gets instead of its null. */
+  readonly last?: Value;
 }
 
 type Items = readonly Item[];
@@ -34,6 +39,7 @@ type Span = readonly [startMs: number, endMs: number];
 
 interface Context {
   readonly rows: Items;
+  readonly hits: Items;
   readonly watermarkMs: number;
 }
 
@@ -151,19 +157,41 @@ function pairs(items: Present, rows: Present): Items {
   );
 }
 
+/** A key's row leaves `TTL_MS` after its last value. */
+function expiring(items: Items, watermarkMs: number): Items {
+  const expired = latest(items).filter(({ timeMs }) => timeMs + TTL_MS <= watermarkMs);
+  return byTime([
+    ...items,
+    ...expired.map(({ key, timeMs }) => ({ key, timeMs: timeMs + TTL_MS, value: null, isOwn: true })),
+  ]);
+}
+
+function merged(own: Items, others: Items): Items {
+  const all = byTime([...own, ...others]);
+  const writerBefore = (at: number, key: string) =>
+    all.slice(0, at).findLast((item) => item.key === key && !item.isOwn);
+  return all.filter(({ key, isOwn }, at) => !isOwn || own.some((item) => item === writerBefore(at, key)));
+}
+
 function after(items: Items, step: Step, context: Context): Items {
-  const { rows, watermarkMs } = context;
-  const values = present(items);
+  const { rows, hits, watermarkMs } = context;
+  const values = present(items.map((item) => ({ ...item, value: item.value ?? item.last ?? null })));
   const due = values.filter(({ timeMs }) => timeMs <= watermarkMs);
   switch (step.type) {
     case 'filter':
       // A dropped result of a window removes only that window.
       return items.flatMap((item) => {
         if (USER.accepts(item.value)) return item;
-        return step.deletes && item.value?.start === undefined ? { ...item, value: null } : [];
+        return step.deletes && item.value?.start === undefined ? { ...item, value: null, isOwn: true } : [];
       });
     case 'map':
       return items.map((item) => ({ ...item, value: USER.scaled(item.value, step.factor) }));
+    case 'wrap':
+      return items.map((item) => ({ ...item, value: item.value && USER.wrapped(item.value) }));
+    case 'merge':
+      return merged(items, hits);
+    case 'expire':
+      return expiring(items, watermarkMs);
     case 'flatMap':
       return values.flatMap((item) => USER.copies(item.value).map((value) => ({ ...item, value })));
     case 'keyBy':
@@ -171,6 +199,7 @@ function after(items: Items, step: Step, context: Context): Items {
         ...item,
         key: step.by === 'group' ? USER.groupOf(item.value) : `${item.key}/${item.value.start}`,
       }));
+    case 'dedupe':
     case 'to':
       return items;
     case 'window':
@@ -184,19 +213,22 @@ function after(items: Items, step: Step, context: Context): Items {
     case 'join':
       return byTime(pairs(values, present(rows)));
     case 'lookup':
-      return due.map((item) => ({ ...item, value: USER.paired(item.value, valueAt(rows, item)) }));
+      return items
+        .filter(({ timeMs }) => timeMs <= watermarkMs)
+        .map((item) => ({ ...item, value: item.value && USER.paired(item.value, valueAt(rows, item)) }));
     case 'combineLatest':
-      return byTime([...items, ...rows]).map((at) => ({
-        ...at,
-        value: USER.paired(valueAt(items, at), valueAt(rows, at)),
-      }));
+      return byTime([...items, ...rows]).map((at) => {
+        const [left, right] = [valueAt(items, at), valueAt(rows, at)];
+        const last = USER.paired(left, right);
+        return { key: at.key, timeMs: at.timeMs, value: left === null && right === null ? null : last, last };
+      });
   }
 }
 
 export function query({ from, steps, historyMs }: Table, events: readonly Event[], watermarkMs: number): Cells {
   const itemsOf = (topic: Topic): Items =>
     byTime(events.flatMap((event) => (event.topic === topic ? { ...event, timeMs: msOf(event.second) } : [])));
-  const context = { rows: itemsOf('rows'), watermarkMs };
+  const context = { rows: itemsOf('rows'), hits: itemsOf('hits'), watermarkMs };
   const results = steps.reduce((items, step) => after(items, step, context), itemsOf(from));
   const history =
     historyMs === undefined ? [] : present(results).filter(({ timeMs }) => timeMs + 1 + historyMs > watermarkMs);

@@ -46,15 +46,19 @@ export interface WindowStep {
   readonly rules: readonly Rule[];
 }
 
-/** The other side of a `join`, a `lookup` or a `combineLatest` is `rows`. */
+/**
+ * The other side of a `join`, a `lookup` or a `combineLatest` is `rows`, and that of a `merge` is `hits`. `expire` is a `keep` with
+ * `ttlMs`, and `wrap` a `map` whose function would make a value of a null.
+ */
 export type Step =
   | WindowStep
   | { readonly type: 'groupBy'; readonly name: string; readonly rules: readonly Rule[] }
   | { readonly type: 'scan' | 'process' | 'join' | 'lookup' | 'combineLatest'; readonly name: string }
+  | { readonly type: 'dedupe' | 'merge' | 'expire'; readonly name: string }
   | { readonly type: 'filter'; readonly deletes: boolean; readonly isDefault: boolean }
   | { readonly type: 'map'; readonly factor: number }
   | { readonly type: 'keyBy'; readonly by: 'group' | 'window' }
-  | { readonly type: 'flatMap' | 'to' };
+  | { readonly type: 'flatMap' | 'wrap' | 'to' };
 
 /** Tables share the steps with which they begin alike. */
 export interface Table {
@@ -95,6 +99,7 @@ export interface Story {
 export const USER = {
   accepts: (value: Value | null): boolean => value === null || value.amount % 3 !== 0,
   scaled: (value: Value | null, factor: number): Value | null => value && { ...value, amount: value.amount * factor },
+  wrapped: (value: Value | null): Value => ({ ...value, amount: (value?.amount ?? 0) + 1 }),
   copies: (value: Value): readonly Value[] => [value, { ...value, amount: 1 }].slice(0, value.amount % 3),
   groupOf: ({ user, amount }: Value): string => user ?? `g${amount % 2}`,
   isLarge: ({ amount }: Value): boolean => amount > 10,
@@ -113,6 +118,8 @@ export const JOIN_WITHIN_MS = 8000;
 /** After so long without a value, `process` emits `NOTHING`, and begins again. */
 export const QUIET_MS = 12_000;
 
+export const TTL_MS = 25_000;
+
 export const isFixed = (step: Step): step is WindowStep =>
   step.type === 'window' && !('sliding' in step.kind || 'session' in step.kind);
 
@@ -120,7 +127,7 @@ export const readsRows = ({ from, steps }: Table): boolean =>
   from === 'rows' || steps.some(({ type }) => ['join', 'lookup', 'combineLatest'].includes(type));
 
 export const reads = (table: Table, topic: Topic): boolean =>
-  topic === 'rows' ? readsRows(table) : table.from === topic;
+  topic === 'rows' ? readsRows(table) : table.from === topic || table.steps.some(({ type }) => type === 'merge');
 
 export const editsFunction = (old: Table, table: Table): boolean =>
   table.steps.some((step, at) => step.type === 'map' && JSON.stringify(step) !== JSON.stringify(old.steps[at]));
