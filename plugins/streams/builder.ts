@@ -3,6 +3,7 @@
 import { messageOf, type TopicRef } from 'threadkeeper/plugin';
 import { topicName } from '../../core/hooks/topic-definition.ts';
 import { KINDS, type Kind, type Method } from './kinds.ts';
+import { isIrreversible, sqlForGroups } from './sql-advice.ts';
 import type { StepPlan } from './step.ts';
 import type { Origin } from './steps/origin.ts';
 import { aggregating, reducing } from './steps/rules.ts';
@@ -14,6 +15,8 @@ export interface Call {
   readonly plan: StepPlan;
   /** The positions of the steps before it. */
   readonly inputs: readonly number[];
+  /** By input: the position of the `keep` to which it is chained, if any. */
+  readonly keptBy?: readonly (number | undefined)[];
   /** Its arguments, without streams. */
   readonly args: readonly unknown[];
   /** The objects with its options, as they were given. Those of `mapAsync` are missing, because only the app's thread uses them. */
@@ -34,29 +37,56 @@ export function callsOf(build: (from: From) => unknown): readonly Call[] {
   return builder.calls;
 }
 
+const ONLY_CHANGE: readonly Kind[] = ['map', 'filter', 'tap'];
+
 class Builder {
   readonly calls: Call[] = [];
   readonly #positions = new Map<unknown, number>();
+  /** For the streams that `keep` has returned: its position. */
+  readonly #keeps = new Map<unknown, number>();
   isOpen = true;
 
   add(call: Omit<Call, 'plan' | 'inputs'> & { readonly inputs: readonly unknown[] }, plan: () => StepPlan): Chain {
     try {
       if (!this.isOpen) throw new TypeError('its stream is complete: add steps only inside definePipeline');
-      this.calls.push({ ...call, inputs: call.inputs.map((input) => this.#positionOf(input)), plan: plan() });
+      const inputs = call.inputs.map((input) => this.#positionOf(input));
+      this.calls.push({ ...call, inputs, keptBy: call.inputs.map((input) => this.#keeps.get(input)), plan: plan() });
     } catch (cause) {
       throw new TypeError(`${call.kind}: ${messageOf(cause)}`, { cause });
     }
     const chain = new Chain(this);
-    this.#positions.set(chain, this.calls.length - 1);
+    // A `keep` passes on the values that it gets.
+    const isKeep = call.kind === 'keep';
+    this.#positions.set(chain, isKeep ? this.#positionOf(call.inputs[0]) : this.calls.length - 1);
+    if (isKeep) this.#keeps.set(chain, this.calls.length - 1);
     return chain;
   }
 
   /** The step that has made a stream's values, without the steps that only change, drop or look at them. */
   originOf(stream: Chain): Origin | undefined {
-    let [call, isFiltered] = [this.calls[this.#positionOf(stream)], false];
-    for (; call !== undefined && ['map', 'filter', 'tap'].includes(call.kind); call = this.calls[call.inputs[0] ?? -1])
-      isFiltered ||= call.plan.deletes === true;
-    return call && { kind: call.kind, args: call.args, isFiltered };
+    return this.#firstInputsOf(stream).find(({ kind }) => !ONLY_CHANGE.includes(kind));
+  }
+
+  /** The window whose results a `filter` takes back from this stream, if any. */
+  filteredWindowOf(stream: Chain): Origin | undefined {
+    const calls = this.#firstInputsOf(stream);
+    const at = calls.findIndex(({ kind }) => ![...ONLY_CHANGE, 'lookup', 'dedupe'].includes(kind));
+    const [window, between] = [calls[at], calls.slice(0, at)];
+    // Behind a step with state, a window takes no late value, unless it has `lateMs`.
+    const mayChange = window?.plan.repeatsResults || between.every(({ plan }) => !plan.hasState);
+    return mayChange && between.some(({ plan }) => plan.removesFor === 'withdrawn') ? window : undefined;
+  }
+
+  topicOf(stream: Chain): string {
+    return this.#firstInputsOf(stream).at(-1)?.plan.topic ?? '';
+  }
+
+  /** The stream's step, its first input, and so on. */
+  #firstInputsOf(stream: Chain): readonly Call[] {
+    const calls: Call[] = [];
+    for (let call = this.calls[this.#positionOf(stream)]; call !== undefined; call = this.calls[call.inputs[0] ?? -1])
+      calls.push(call);
+    return calls;
   }
 
   #positionOf(stream: unknown): number {
@@ -166,17 +196,33 @@ class Chain implements Record<Method, unknown> {
   }
 
   keep(options?: unknown): Chain {
-    this.#next('keep', [], () => KINDS.keep.plan(options, this.#builder.originOf(this)), { options: [options] });
-    return this;
+    const plan = () => KINDS.keep.plan(options, this.#builder.originOf(this), this.#builder.filteredWindowOf(this));
+    return this.#next('keep', [], plan, { options: [options] });
   }
 
   /** What follows a step whose aggregates take values back. */
   #reversible(kind: Kind, first: unknown, options: unknown, plan: (rules: unknown) => StepPlan) {
+    const sqlFor = (by: unknown): string =>
+      kind === 'groupBy' && isIrreversible(by) ? `. ${sqlForGroups(this.#builder.topicOf(this), by)}` : '';
+    const planWithAdvice = (rules: unknown): StepPlan => {
+      try {
+        return plan(rules);
+      } catch (cause) {
+        const by = Object.values(rules ?? {})
+          .map((rule) => rule?.by)
+          .find(isIrreversible);
+        throw new TypeError(messageOf(cause) + sqlFor(by), { cause });
+      }
+    };
     return {
       aggregate: (rules: unknown) =>
-        this.#next(kind, [first, rules], () => plan(rules), { options: [first, options, { aggregate: rules }] }),
+        this.#next(kind, [first, rules], () => planWithAdvice(rules), {
+          options: [first, options, { aggregate: rules }],
+        }),
       reduce(): never {
-        throw new TypeError(`${kind}: reduce cannot take a value back. Use aggregate, and compute the rest in a map`);
+        throw new TypeError(
+          `${kind}: reduce cannot take a value back. Use aggregate, and compute the rest in a map${sqlFor('reduce')}`,
+        );
       },
     };
   }

@@ -7,9 +7,11 @@ import type { CloudEvent } from 'threadkeeper/plugin';
 import { bytesOf } from '../../core/events/operators/state-values.ts';
 import type { CallingStep, Prepared, PrepareScope } from '../../core/hooks/step-calls.ts';
 import type { Node, Source } from './graph.ts';
-import { type Item, withKey } from './item.ts';
+import { hasOnlyBytes, type Item, withKey } from './item.ts';
+import { dropOf, isDeletion, packedDrop, packedValue, unpacked } from './leaving.ts';
 import { inStep } from './linked-step.ts';
 import type { PlacedStep } from './placed-steps.ts';
+import type { Routes } from './routes.ts';
 import { type Step, valuesAfter } from './step.ts';
 import type { CallPlan } from './steps/map-async.ts';
 
@@ -74,7 +76,8 @@ export class CallChains {
         const sizes: number[] = [];
         for (const { node, step, calling } of chain.links) {
           const plan = node.plan as CallPlan;
-          if (calling === null) items = inStep(node.name, () => applyToAll(step, items));
+          if (node.routes[0]?.deleted.takesDeletion) items = await withDeletions({ node, step, calling }, items, scope);
+          else if (calling === null) items = inStep(node.name, () => applyToAll(step, items));
           else if (items.length === 1) items = [await callFor(items[0] as Item, plan, calling, scope)];
           else items = await Promise.all(items.map((item) => callFor(item, plan, calling, scope)));
           sizes.push(items.length);
@@ -111,6 +114,33 @@ function countsOf(links: readonly Link[], sizes: readonly number[]): ChainRun['c
 
 function callFor(item: Item, plan: CallPlan, step: CallingStep, scope: PrepareScope): Promise<Item> {
   return scope.call({ step, key: item.key, value: item.value, invoke: (attempt) => plan.call(item, attempt) });
+}
+
+/** For a step before a table. A row that leaves goes packed, and the last `mapAsync` unpacks it in the batch. */
+async function withDeletions(
+  { node, step, calling }: Pick<Link, 'node' | 'step' | 'calling'>,
+  items: readonly Item[],
+  scope: PrepareScope,
+): Promise<readonly Item[]> {
+  const routes = node.routes[0] as Routes;
+  const run = async (item: Item): Promise<readonly Item[]> =>
+    calling === null
+      ? inStep(node.name, () => applyToAll(step, [item]))
+      : [await callFor(item, node.plan as CallPlan, calling, scope)];
+  const pass = async (item: Item): Promise<readonly Item[]> => {
+    const isNull = item.value === null && isDeletion(item, routes);
+    const leaving = isNull ? { drop: dropOf(item, 'deleted'), last: item } : unpacked(item);
+    if (leaving === null) {
+      const values = await run(item);
+      const isDropped = values.length === 0 && node.plan.deletes && routes.dropped.takesDeletion && !hasOnlyBytes(item);
+      return isDropped ? [packedDrop(dropOf(item, 'dropped'))] : values;
+    }
+    const { drop, last } = leaving;
+    const values = last !== null && routes[drop.reason].takesValue ? await run(last) : [];
+    if (values.length === 0) return step.drop === undefined ? [] : [packedDrop(drop)];
+    return values.map((one) => (one.value === null ? one : packedValue(one, drop.reason)));
+  };
+  return (await Promise.all(items.map(pass))).flat();
 }
 
 function applyToAll(step: Step, items: readonly Item[]): readonly Item[] {

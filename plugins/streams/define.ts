@@ -14,6 +14,7 @@ import { operatorOf } from './operator.ts';
 import { stepOptionsOf, stepSummariesOf } from './step-options.ts';
 import { undecidedFiltersOf } from './tables.ts';
 import type { DefinedPipeline, From, KeptIn, Other, PipelineDefinition, PipelineOptions, Tables } from './types.ts';
+import { resultFlowOf } from './window-chains.ts';
 
 const THREADS_MAX = 64;
 
@@ -115,6 +116,7 @@ function flowOf({ nodes, sources, clock, discarded = null, isMerged }: Graph): S
     outputs: [...written, { topic: discarded, option: 'discarded', gets: 'discarded', rekeys }],
     types: { outputs: [...typed, ...untyped], ...(clock !== null && { clock: { all: [] } }) },
     ids: idFlowOf(nodes),
+    results: resultFlowOf(nodes),
     undecidedFilters: undecidedFiltersOf(nodes),
     reshapes: true,
     rekeys,

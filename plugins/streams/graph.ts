@@ -6,19 +6,25 @@ import type { StepOutline } from '../../core/events/operators/step-counts.ts';
 import type { Discarded } from '../../core/hooks/keyed-operators.ts';
 import type { Keeping } from '../operators/window/closed-windows.ts';
 import type { Call } from './builder.ts';
+import { consumersOf, routesOf } from './deletions.ts';
 import { keepingOf } from './keeping.ts';
 import { type Kind, kindOf } from './kinds.ts';
 import { outlinesOfStored } from './outline.ts';
+import type { Routes } from './routes.ts';
+import { withRowSteps } from './row-steps.ts';
 import type { StepIdentity, WantedLayout } from './step-state.ts';
 import { type SourcePlan, withTombstones } from './steps/from.ts';
-import { checkTables, valueInputsOf } from './tables.ts';
+import { checkTables } from './tables.ts';
 import { takesTombstones } from './tombstones.ts';
+import { checkWindows } from './window-chains.ts';
 
 export interface Node extends Call, StepIdentity {
   readonly kind: Kind;
   readonly at: number;
   readonly parents: readonly Node[];
   readonly consumers: readonly { readonly at: number; readonly side: number }[];
+  /** By input: what it needs of a row that leaves. */
+  readonly routes: readonly Routes[];
   /** Whether its values reach a step that gives them other keys. */
   readonly isRekeyedLater: boolean;
   /** Whether they reach a `keep`. */
@@ -60,7 +66,7 @@ const BEFORE_CALLS: readonly Kind[] = ['from', 'filter', 'map', 'flatMap', 'keyB
 
 /** @throws TypeError */
 export function graphOf(calls: readonly Call[]): Graph {
-  const nodes = nodesOf(calls);
+  const nodes = nodesOf(withRowSteps(calls));
   check(nodes);
   const sources = nodes
     .filter(({ kind }) => kind === 'from')
@@ -114,13 +120,11 @@ function nodesOf(calls: readonly Call[]): readonly Node[] {
     throw new TypeError(`expected a step's name of letters, digits and . _ -, found ${invalid}`);
   const taken = new Set(given);
   const nodes: Node[] = [];
+  const routes = routesOf(calls);
   for (const [at, call] of calls.entries()) {
     const name = call.plan.name ?? freeName(call.kind, taken);
     const own = ringHash(JSON.stringify([call.kind, call.args], (_, value) => textOf(value)));
     const lineage = ringHash([own, ...call.inputs.map((input) => nodes[input]?.checksums[1])].join());
-    const consumers = calls.flatMap(({ inputs }, next) =>
-      inputs.flatMap((input, side) => (input === at ? { at: next, side } : [])),
-    );
     const checksums = [own, lineage, ringHash(endsAfter(calls, at).join())];
     const parents = call.inputs.map((input) => nodes[input] as Node);
     const reached = callsFrom(calls, at).slice(1);
@@ -133,7 +137,8 @@ function nodesOf(calls: readonly Call[]): readonly Node[] {
       isNamed: call.plan.name != null,
       checksums,
       parents,
-      consumers,
+      consumers: consumersOf(calls, at),
+      routes: routes[at] ?? [],
       isRekeyedLater,
       isKeptLater: reached.some(({ kind }) => kind === 'keep'),
       keeping: keepingOf(call, reached),
@@ -173,8 +178,8 @@ function check(nodes: readonly Node[]): void {
     throw new TypeError(`the values of step ${open.name} go nowhere: end it with to(topic) or keep()`);
   if (nodes.filter(({ plan }) => plan.table?.name === '').length > 1)
     throw new TypeError("it may have only one keep without a name. Name the others, as in keep({ name: 'days' })");
-  for (const window of nodes.filter(({ kind }) => kind === 'window' || kind === 'sliding'))
-    for (const earlier of before(nodes, window, valueInputsOf)) checkBeforeWindow(earlier, window);
+  checkWindows(nodes);
+  checkOwnOutput(nodes);
   for (const call of nodes.filter(({ kind }) => kind === 'mapAsync'))
     for (const earlier of before(nodes, call).toReversed()) checkBeforeCall(earlier, call, nodes);
   checkTables(nodes);
@@ -197,21 +202,22 @@ function checkBeforeCall({ name, kind, consumers }: Node, call: Node, nodes: rea
   }
 }
 
-function checkBeforeWindow({ name, plan }: Node, window: Node): void {
-  if (plan.repeatsResults) {
-    const problem = `step ${window.name} would count the early or amended results of step ${name} several times`;
-    throw new TypeError(`${problem}. Give it the values themselves, or a window without early and lateMs`);
-  }
-  if (plan.emitsTotals) {
-    const problem = `step ${window.name} would count each total of step ${name}, although the next one replaces it`;
-    throw new TypeError(`${problem}. Give it the values themselves, or add up the latest totals with groupBy`);
-  }
+/** A stream's time cannot wait for its own events, so they would be late. */
+function checkOwnOutput(nodes: readonly Node[]): void {
+  const topicsOf = (wanted: Kind) => nodes.flatMap(({ kind, plan }) => (kind === wanted ? plan.topic : []));
+  const own = topicsOf('from').find((topic) => topicsOf('to').includes(topic));
+  const timed = nodes.find(({ kind }) => kindOf(kind).waitsForTime);
+  if (own === undefined || timed === undefined) return;
+  const problem = `it reads topic ${own}, which it also writes, so those events would be late for step ${timed.name}`;
+  throw new TypeError(
+    `${problem}. Give the steps the values themselves, or move those that read that topic into a second stream`,
+  );
 }
 
 /** All steps whose values reach this one. */
-function before(nodes: readonly Node[], node: Node, inputsOf = ({ parents }: Node) => parents): readonly Node[] {
-  const found = new Set(inputsOf(node));
-  for (const earlier of found) for (const input of inputsOf(earlier)) found.add(input);
+function before(nodes: readonly Node[], node: Node): readonly Node[] {
+  const found = new Set(node.parents);
+  for (const earlier of found) for (const input of earlier.parents) found.add(input);
   return nodes.filter((one) => found.has(one));
 }
 

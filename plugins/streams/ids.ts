@@ -22,6 +22,7 @@ const SUFFIXES: Readonly<Record<string, (side: number) => string | null>> = {
   keyBy: noSuffix,
   scan: noSuffix,
   dedupe: noSuffix,
+  expiry: noSuffix,
   lookup: (side) => (side === 0 ? '' : null),
   flatMap: () => NUMBERED,
   process: () => NUMBERED,

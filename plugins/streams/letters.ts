@@ -5,7 +5,7 @@
 
 import type { CloudEvent } from 'threadkeeper/plugin';
 import { eventOf, hasOnlyBytes, type Item, itemOf, withoutRecord, withRank } from './item.ts';
-import type { Result } from './step.ts';
+import type { Result, StepNode, StepSetup } from './step.ts';
 import { valueIn, withoutDates } from './stored.ts';
 
 /** `<pipeline>/<step>`: where the redrive continues. */
@@ -31,6 +31,12 @@ export function letterOf({ item, timer, side }: Result, place: string): CloudEve
     ...(side !== undefined && { [SIDE_ATTRIBUTE]: String(side) }),
     ...(dates.length > 0 && { [DATES_ATTRIBUTE]: JSON.stringify(dates) }),
   };
+}
+
+/** Makes a dead letter of an item that the step has not taken, without undoing its event. The redrive offers it at this input again. */
+export function failAlone(item: Item, node: StepNode, { name, context }: StepSetup, problem: string, side = 0): void {
+  const event = letterOf({ type: 'result', item, side }, `${context.pipeline}/${name}`);
+  node.leave({ event, topic: null, failure: { error: new TypeError(`step ${name}: ${problem}`) } });
 }
 
 export function resultIn(letter: CloudEvent): Result {

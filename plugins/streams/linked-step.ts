@@ -17,13 +17,18 @@ import type { AtHand } from './at-hand.ts';
 import type { Node } from './graph.ts';
 import { type Item, isTimeFilled, withId, withOwnValue, withTime } from './item.ts';
 import { KEEPS_KEYS } from './keeping.ts';
+import { kindOf } from './kinds.ts';
+import { dropOf, isDeletion } from './leaving.ts';
 import { letterOf } from './letters.ts';
 import { lackIn, markedIfLacking, mixesValues, noteLack } from './partial.ts';
 import type { PlacedStep } from './placed-steps.ts';
+import type { Reason, Routes } from './routes.ts';
 import {
+  type Drop,
   type LackingWindow,
   type LazyResult,
   partlyLate,
+  passResult,
   type Refused,
   type Result,
   type Step,
@@ -81,6 +86,7 @@ export class LinkedStep implements StepNode {
   firstLimitMs = Infinity;
   /** Counts its results, refusals and outputs. */
   given = 0;
+  leavesFor: Reason | null = null;
 
   readonly #atHand: AtHand;
   readonly #counts: StepCounts;
@@ -88,6 +94,8 @@ export class LinkedStep implements StepNode {
   /** The input of the value at hand. */
   #side = 0;
   #hasRefused = false;
+  /** Whether the step has passed on the row that leaves. */
+  #hasPassed = false;
 
   constructor({ node, step, stateAt, upstream, isOnlyWay }: PlacedStep, state: StepState, atHand: AtHand) {
     this.node = node;
@@ -102,12 +110,14 @@ export class LinkedStep implements StepNode {
   /** Gives an item to the step. */
   push(item: Item, side: number): void {
     const { node } = this;
+    if (item.value === null && this.leavesFor === null && isDeletion(item, node.routes[side] as Routes))
+      return this.#takeLast(item, 'deleted', side);
     if (item.lent !== undefined) invariant(node.kind === 'keep', 'E549: only keep gets a draft');
     this.#counts.onIn(node.at);
     this.enter(side);
     const { watermarkMs } = this;
     if (this.hasState && item.origin.isPartial && mixesValues(node, side)) noteLack(this.state, item.timeMs);
-    if (this.#canSkipQueue && side === 0 && this.#skipsQueue(item)) return;
+    if (this.#canSkipQueue && side === 0 && this.leavesFor === null && this.#skipsQueue(item)) return;
     this.#hasRefused = false;
     // `inStep` would cost each step of each value a closure.
     try {
@@ -159,6 +169,7 @@ export class LinkedStep implements StepNode {
 
   /** A function may change its value in place, so each branch gets its own. */
   next(own: Item): void {
+    if (this.leavesFor !== null) return this.nextLast(own, this.leavesFor);
     const { consumers } = this;
     const item = this.hasState ? this.#marked(own) : own;
     this.#counts.onOut(this.node.at);
@@ -176,16 +187,45 @@ export class LinkedStep implements StepNode {
     return untilMs === undefined ? item : markedIfLacking(this.node, item, untilMs);
   }
 
-  drop(item: Item, fromMs: number): void {
-    for (const { to, side } of this.consumers) to.#takeDrop(item, fromMs, side);
+  nextLast(own: Item, reason: Reason): void {
+    const item = this.hasState ? this.#marked(own) : own;
+    this.#hasPassed = true;
+    this.#counts.onOut(this.node.at);
+    // A null says it by itself.
+    for (const { to, side } of this.consumers)
+      if (item.value === null) to.push(withOwnValue(item), side);
+      else to.#takeLast(withOwnValue(item), reason, side);
   }
 
-  /** Only a step with results counts it, because no function gets it. */
-  #takeDrop(item: Item, fromMs: number, side: number): void {
+  drop(drop: Drop): void {
+    this.#hasPassed = true;
+    for (const { to, side } of this.consumers) to.#takeDrop(drop, side);
+  }
+
+  /** The step gets the value if it or a later one needs that. If it then passes nothing on, the deletion still goes on. */
+  #takeLast(item: Item, reason: Reason, side: number): void {
+    const { takesDeletion, takesValue } = (this.node.routes[side] as Routes)[reason];
+    if (!takesDeletion) return this.push(item, side);
+    const drop = dropOf(item, reason);
+    // A table refuses a value without a key.
+    if (!takesValue && item.key !== '') return this.#takeDrop(drop, side);
+    this.leavesFor = reason;
+    // A step that waits for the time has taken it.
+    this.#hasPassed = kindOf(this.node.kind).waitsForTime === true;
+    try {
+      this.push(item, side);
+    } finally {
+      this.leavesFor = null;
+    }
+    if (!this.#hasPassed) this.#takeDrop(drop, side);
+  }
+
+  /** Only a step with results counts it, because no function gets it. Without a key, it has no row. */
+  #takeDrop(drop: Drop, side: number): void {
     const { step, node, given } = this;
-    if (step.drop === undefined) return;
+    if (!(node.routes[side] as Routes)[drop.reason].takesDeletion || drop.item.key === '') return;
     this.enter(side);
-    inStep(node.name, () => step.drop?.({ item, fromMs }, this, side));
+    inStep(node.name, () => step.drop?.(drop, this, side));
     if (this.given > given) this.#counts.onIn(node.at);
   }
 
@@ -276,7 +316,7 @@ export class LinkedStep implements StepNode {
 
   /** Sends a result of this step on. A redrive enters here too. */
   release(result: Result): void {
-    if (this.step.release === undefined) return this.next(result.item);
+    if (this.step.release === undefined) return passResult(result, this);
     this.enter(0);
     try {
       this.step.release(result, this);

@@ -16,6 +16,9 @@ export const LACK_ENTRY = '!lacks';
 /** Their results are objects that we have made, so these have the mark as a field too. */
 const WITH_FIELD = ['window', 'sliding', 'groupBy'];
 
+/** They pass each value on by itself, or not at all. */
+const UNMIXED = ['keep', 'dedupe', 'merge', 'expiry'];
+
 type MarkingStep = Pick<EarlierStep, 'kind' | 'plan'>;
 
 export function isPartial(item: Item): boolean {
@@ -46,7 +49,7 @@ export function lackIn(state: StateStore & Pick<StepState, 'addedAtMs' | 'outdat
 
 /** Whether the step mixes a value of this input into outputs that don't have its cause. */
 export function mixesValues({ kind }: MarkingStep, side: number): boolean {
-  return kind !== 'keep' && kind !== 'dedupe' && (kind !== 'lookup' || side === 1);
+  return kind === 'lookup' ? side === 1 : !UNMIXED.includes(kind);
 }
 
 /** An output of the step, with the mark if it may depend on values up to that time. */

@@ -1,25 +1,18 @@
 /**
- * Refuses the chains of steps that would give a table other rows than the same query in SQL. A *table* is a `keep`, a `groupBy`, or the
- * rows of a `lookup`. Each refusal says how to write what was meant.
+ * Refuses the chains of steps that would give a table other rows than the same query in SQL. A *table* is a `keep`, a `groupBy`, the rows
+ * of a `lookup`, or a topic that gets tombstones. Each refusal says how to write what was meant.
  */
 
 import type { UndecidedFilter } from '../../core/events/plan/step-flow.ts';
 import { spanText } from '../../core/kit/findings/finding.ts';
-import type { Call } from './builder.ts';
+import { tablesAfter } from './deletions.ts';
+import type { Node } from './graph.ts';
 import type { Kind } from './kinds.ts';
+import { sqlForRows } from './sql-advice.ts';
 import type { SourcePlan } from './steps/from.ts';
 
-/** A step of the graph. */
-interface Node extends Pick<Call, 'kind' | 'plan'> {
-  readonly name: string;
-  readonly parents: readonly Node[];
-  readonly consumers: readonly { readonly at: number; readonly side: number }[];
-}
-
-/** A `Drop` passes only these. */
-const PASS_DROPS: readonly Kind[] = ['map', 'filter', 'tap'];
 /** Their values stand for those that they get, under the same key. */
-const KEEP_KEYS: readonly Kind[] = [...PASS_DROPS, 'mapAsync', 'dedupe', 'merge', 'lookup'];
+const KEEP_KEYS: readonly Kind[] = ['map', 'filter', 'tap', 'mapAsync', 'dedupe', 'merge', 'lookup', 'expiry'];
 /** Their values may be the changes of a row. */
 const CHANGE_ROWS: readonly Kind[] = ['scan', 'groupBy', 'combineLatest', 'window', 'sliding'];
 
@@ -27,6 +20,7 @@ const CHANGE_ROWS: readonly Kind[] = ['scan', 'groupBy', 'combineLatest', 'windo
 export function checkTables(nodes: readonly Node[]): void {
   for (const node of nodes) {
     if (node.plan.isUndecided) checkFilter(node, nodes);
+    if (node.plan.isExplicit || node.kind === 'expiry') checkDeletions(node, nodes);
     if (node.kind === 'groupBy') checkGroupBy(node);
     if (node.kind === 'keep') checkKeep(node);
     if (node.kind === 'lookup') checkLookup(node);
@@ -36,7 +30,7 @@ export function checkTables(nodes: readonly Node[]): void {
 /** The filters that need `deletes` only if their topic is compacted, which the definition cannot know. */
 export function undecidedFiltersOf(nodes: readonly Node[]): readonly UndecidedFilter[] {
   return nodes.flatMap((filter) => {
-    const [table] = filter.plan.isUndecided ? tablesAfter(filter, nodes) : [];
+    const [table] = filter.plan.isUndecided ? tablesOfFilter(filter, nodes) : [];
     if (table === undefined) return [];
     return sourcesOfFilter(filter).flatMap(({ plan: { topic } }) =>
       topic === undefined
@@ -49,7 +43,7 @@ export function undecidedFiltersOf(nodes: readonly Node[]): readonly UndecidedFi
 function checkFilter(filter: Node, nodes: readonly Node[]): void {
   const kinds = sourcesOfFilter(filter).map(({ kind }) => kind);
   const hasChanges = kinds.some((kind) => CHANGE_ROWS.includes(kind));
-  const table = tablesAfter(filter, nodes).find(
+  const table = tablesOfFilter(filter, nodes).find(
     ({ kind }) => hasChanges || (kind !== 'keep' && kinds.includes('from')),
   );
   if (table !== undefined) throw new TypeError(questionOf(filter, table));
@@ -59,6 +53,29 @@ function questionOf(filter: Node, table: Node): string {
   const choices =
     'With filter(accepts, { deletes: true }), a row that stops matching leaves the table, as in SQL. With { deletes: false }, the last value that has matched stays';
   return `step ${filter.name} has to say whether a value that it drops deletes its key in step ${table.name}. ${choices}`;
+}
+
+/** A filter that deletes only by default may be meant for the values alone, so its deletions just end at such a step. */
+function checkDeletions({ at, name, kind, plan: { removesFor } }: Node, nodes: readonly Node[]): void {
+  const { step: table, lostIn } = (removesFor && tablesAfter(nodes, at, removesFor).find((one) => one.lostIn)) || {};
+  if (table === undefined || lostIn == null) return;
+  const [cause, choices] =
+    kind === 'filter'
+      ? [
+          `step ${name} deletes`,
+          'Move the filter behind that step. If the last value that has matched may stay, write { deletes: false }',
+        ]
+      : [
+          'keep forgets after its ttlMs',
+          'Move keep behind that step. If the row may stay, begin that branch before keep',
+        ];
+  const problem = `a row that ${cause} would stay in step ${table.name}, because step ${lostIn.name} cannot tell which rows it has made of it`;
+  const [topic = '', other] = new Set(
+    walk([table], ({ parents }) => parents)
+      .toSorted((a, b) => a.at - b.at)
+      .flatMap(({ kind, plan }) => (kind === 'from' ? plan.topic : [])),
+  );
+  throw new TypeError(`${problem}. ${choices}. ${sqlForRows(topic, other)}`);
 }
 
 function checkGroupBy({ name, parents }: Node): void {
@@ -107,21 +124,13 @@ function inputsBefore(step: Node): readonly SourcePlan[] {
   return walk([step], valueInputsOf).flatMap(({ kind, plan }) => (kind === 'from' ? (plan as SourcePlan) : []));
 }
 
-/** The tables that a filter's drops reach. */
-function tablesAfter(filter: Node, nodes: readonly Node[]): readonly Node[] {
-  const passing = walk([filter], ({ consumers }) =>
-    consumers.map(({ at }) => nodes[at] as Node).filter(({ kind }) => PASS_DROPS.includes(kind)),
-  );
-  return passing.flatMap(({ consumers }) =>
-    consumers.flatMap(({ at, side }) => {
-      const step = nodes[at] as Node;
-      return step.kind === 'keep' || step.kind === 'groupBy' || (step.kind === 'lookup' && side === 1) ? step : [];
-    }),
-  );
+/** The tables that a filter's deletions would reach. */
+function tablesOfFilter({ at }: Node, nodes: readonly Node[]): readonly Node[] {
+  return tablesAfter(nodes, at, 'dropped').flatMap(({ step, lostIn }) => (lostIn === null ? step : []));
 }
 
 /** A new row of a `lookup` emits nothing, so no later step gets it. */
-export function valueInputsOf<Step>({ kind, parents }: { kind: Kind; parents: readonly Step[] }): readonly Step[] {
+function valueInputsOf({ kind, parents }: Node): readonly Node[] {
   return kind === 'lookup' ? parents.slice(0, 1) : parents;
 }
 

@@ -111,13 +111,15 @@ export type From = <Topic extends TopicRef>(
 
 interface FilterOptions {
   /**
-   * Whether a dropped value deletes its key in a later `keep`, `groupBy` or table of a `lookup`, if only `map`, `filter` and `tap` lie in
-   * between. Default: true after `groupBy`, `combineLatest` or a window. Where both could be meant, you have to choose.
+   * Whether a dropped value deletes its key in a later `keep`, `groupBy`, table of a `lookup`, or `to` with `tombstones`. Default: true
+   * after `groupBy`, `combineLatest` or a window. Where both could be meant, you have to choose.
    *
    * You have to choose for the totals of `scan`, for the values of a topic, and for results that have passed `keyBy`, `dedupe`,
    * `merge` or `lookup`. But from a topic that is not compacted to `keep`, the default is false, as it is in all other cases. The
-   * functions in between don't get the dropped value. A window's dropped result removes only that window's result. If that was its key's latest, `keep`
-   * falls back to the last earlier window that matches, unless that is from before 0.2. The rows of a `lookup` don't fall back.
+   * functions in between don't get the dropped value. With `true`, no `keyBy` or `flatMap` may lie in between.
+   *
+   * A window's dropped result removes only that window's result. If that was its key's latest, `keep` falls back to the last earlier
+   * window that matches, unless that is from before 0.2. The rows of a `lookup` don't fall back.
    */
   readonly deletes?: boolean | undefined;
 }
@@ -162,7 +164,7 @@ export interface WindowResult {
   end: string;
   /** False for an early result. */
   final: boolean;
-  /** 1, 2 … if late values have amended the window. */
+  /** 1, 2 … if late values have amended the window. Its event has that as an attribute too. */
   revision?: number;
   /** Only if it may lack events, as after a deploy. A backfill makes it whole. */
   partial?: true;
@@ -354,9 +356,9 @@ interface ToOptions<Value, Tombstones> {
    */
   readonly id?: Of<Value, string | number> | undefined;
   /**
-   * Writes `null` as a tombstone, which deletes its key in a compacted topic. Default false.
+   * Writes a tombstone for `null`, and for each row that leaves. That deletes its key in a compacted topic. Default false.
    *
-   * The schema of a typed topic then need not accept `null`.
+   * The schema of a typed topic then need not accept `null`. A row that leaves has no value for `id`, so its tombstone gets the default.
    */
   readonly tombstones?: Tombstones | undefined;
 }
@@ -443,7 +445,8 @@ export interface Stream<Value, Kept = never> {
   /**
    * Treats the stream as a table: a value replaces its key's row, and `null` deletes it. Continue with `aggregate`.
    *
-   * A change emits for the old group first, and then for the new one. A result has the newest time that the step has seen. After a
+   * A change emits for the old group first, and then for the new one. An empty group emits its zero, but is no row of a later
+   * `groupBy`. A result has the newest time that the step has seen. After a
    * deletion, older values of that key are ignored for a day by the system clock. `erase` deletes the key's row, whose group then
    * emits its new totals, and also the group of that name. The rows of an erased group count again when they next change.
    * @param by  returns a row's group, or `null` for none
@@ -473,7 +476,7 @@ export interface Stream<Value, Kept = never> {
    *
    * Each pair has the newest time that its key has seen.
    *
-   * After a key is deleted on both sides, older values are ignored for a day.
+   * A key that is deleted on both sides leaves the later tables, and older values are ignored for a day.
    */
   combineLatest<Right, Also = never>(
     other: Other<Right, Also>,
@@ -519,7 +522,11 @@ export interface Stream<Value, Kept = never> {
 export interface KeepOptions {
   /** The name of the table, and of the step. */
   readonly name?: string | undefined;
-  /** Deletes a key's latest value once it is this old, in event time. Default: never. */
+  /**
+   * Deletes a key's latest value once it is this old, in event time. Default: never.
+   *
+   * The row then also leaves a `groupBy` or a `to` with `tombstones` that is chained to this step.
+   */
   readonly ttlMs?: number | undefined;
   /**
    * Behind a window: also holds the result of each window for `historyOf`, until event time is this far past its end.

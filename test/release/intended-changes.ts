@@ -33,4 +33,8 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
   { change: 'Whatever takes a `Date` also takes', types: [/^(Date|KeyChange\.timers\.at)\.\S+: a removed name$/] },
   { change: 'A plan has the steps `add-table`', types: [/^Plan\.steps\./] },
   { change: 'its two signatures have changed places', types: ['PluginHost.app.set(znode): a wider output'] },
+  {
+    change: 'An amended result has the attribute `revision`',
+    oracle: [{ where: () => true, fields: ['revision'] }],
+  },
 ];

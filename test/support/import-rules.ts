@@ -196,6 +196,7 @@ const OF_STREAMS = [
   'core/events/time/late-events.ts',
   'core/events/operators/',
   'core/events/plan/outline.ts',
+  'core/events/plan/window-results.ts',
   'core/events/plan/step-changes.ts',
   'core/hooks/pipeline-ref.ts',
   'core/hooks/topic-definition.ts',

@@ -23,6 +23,7 @@ import {
 import { type IdWarning, idWarnings } from './id-warnings.ts';
 import { type OrderWarning, orderWarnings } from './order-warnings.ts';
 import { definedSteps } from './outline.ts';
+import { resultWarnings } from './window-results.ts';
 
 type WarningCode =
   | 'unread-topic'
@@ -58,6 +59,7 @@ export function flowWarnings(
     ...circles(pipelines, 'dead-letter-circle'),
     ...pipelines.flatMap((pipeline) => notPartitioned(pipeline, pipelines)),
     ...orderWarnings(pipelines),
+    ...resultWarnings(pipelines),
     ...idWarnings({ pipelines, topics: declared }),
     ...filteredTables(pipelines, topics),
   ];

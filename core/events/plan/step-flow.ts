@@ -52,6 +52,8 @@ export interface StepFlow {
   readonly ids?: IdFlow;
   /** @internal For a definition. */
   readonly undecidedFilters?: readonly UndecidedFilter[];
+  /** @internal For a definition. */
+  readonly results?: ResultFlow;
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;
   /** @internal For `merge`: the topics that it reads, each with the parts that become the key and the time. */
@@ -82,6 +84,29 @@ export interface IdFlow {
   readonly dedupes: readonly (string | null)[];
 }
 
+/** How the results of windows leave a pipeline, and how events reach its windows. */
+export interface ResultFlow {
+  readonly writes: readonly {
+    readonly topic: string;
+    /** It gets all early or amended results of a window. */
+    readonly repeats: boolean;
+    /** It gets all events of these topics. */
+    readonly from: readonly string[];
+    /** Of the windows without overlap whose results it gets. */
+    readonly ends: readonly WindowEnds[];
+  }[];
+  /** The topics whose events all reach a window. */
+  readonly counts: readonly string[];
+  /** The topics whose events a window divides by their times, with some of its bounds. */
+  readonly divides: readonly { readonly topic: string; readonly boundsMs: readonly number[] }[];
+}
+
+/** Windows end only at times that leave one of these remainders. */
+export interface WindowEnds {
+  readonly periodMs: number;
+  readonly phasesMs: readonly number[];
+}
+
 /** A `filter` without `deletes` between a topic and a `keep`. If that topic is compacted, its events are the changes of rows. */
 export interface UndecidedFilter {
   readonly topic: string;
@@ -110,6 +135,7 @@ const FLOW: Members<StepFlow> = {
   types: 'internal',
   ids: 'internal',
   undecidedFilters: 'internal',
+  results: 'internal',
   keyedBy: 'public',
   merges: 'internal',
   listens: 'public',

@@ -9,6 +9,7 @@ import { type CloudEvent, hasFilledTime } from '../envelope/envelope.ts';
 
 export interface Cause {
   readonly id: string;
+  readonly source: string;
   /** As the event spells it. */
   readonly time: string | undefined;
   /** Whether its sender gave it no time (E598). */
@@ -21,8 +22,8 @@ export interface Cause {
 
 /** For an event that is decoded already. */
 export function causeOf(event: CloudEvent): Cause {
-  const { id, time, partial } = event;
-  return { id, time, isTimeFilled: hasFilledTime(event), isPartial: partial === true, event };
+  const { id, source, time, partial } = event;
+  return { id, source, time, isTimeFilled: hasFilledTime(event), isPartial: partial === true, event };
 }
 
 /** What the steps need of an ordinary record. */

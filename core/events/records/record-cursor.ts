@@ -83,6 +83,10 @@ class RecordCause implements Cause {
     return this.#id;
   }
 
+  get source(): string {
+    return this.#pattern.source;
+  }
+
   get time(): string {
     return this.#pattern.textOf('time', this.#record);
   }

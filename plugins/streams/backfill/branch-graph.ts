@@ -13,7 +13,7 @@ import { spanOfId } from '../../operators/window/results.ts';
 import type { Graph, Node } from '../graph.ts';
 import type { Item } from '../item.ts';
 import { isPartial, noteLack } from '../partial.ts';
-import type { Step, StepPlan, StepState } from '../step.ts';
+import { passResult, type Step, type StepPlan, type StepState } from '../step.ts';
 import { partOfState, prefixOf } from '../step-state.ts';
 import { tap } from '../steps/stateless.ts';
 
@@ -55,7 +55,7 @@ function stateOf(node: Node, table: StateTable): StepState {
 /** Changes the step, so that it releases no result that is left out. */
 function without(step: Step, { name, plan }: Node, leavesOut: WantedShadow['leavesOut']): Step {
   if (leavesOut === undefined || plan.hasState !== true) return step;
-  const release = step.release?.bind(step) ?? (({ item }, node) => node.next(item));
+  const release = step.release?.bind(step) ?? passResult;
   step.release = (result, node) => {
     if (!leavesOut({ step: name, id: result.item.id, key: result.item.key })) release(result, node);
   };
@@ -93,8 +93,8 @@ function gateBefore(table: StepFacts, { graph }: Branch, cutoff: Cutoff): Step {
     push(item, node) {
       if (passes(item)) node.next(item);
     },
-    drop({ item, fromMs }, node) {
-      if (passes(item)) node.drop(item, fromMs);
+    drop(drop, node) {
+      if (passes(drop.item)) node.drop(drop);
     },
   };
 }

@@ -5,7 +5,7 @@ import { asKey } from '../../../core/events/envelope/parts.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { DEDUPE_EFFECTS, DEDUPE_MOVES, Duplicates, identityOfEntry } from '../../operators/shared/duplicates.ts';
 import { contextOf, type Item } from '../item.ts';
-import { NAME_OPTION, SPAN, type StepKind, userFunction, validated } from '../step.ts';
+import { NAME_OPTION, SPAN, type StepKind, type StepNode, userFunction, validated } from '../step.ts';
 import { checkStorable } from '../stored.ts';
 import { digestOf, Twins } from './twins.ts';
 
@@ -32,24 +32,29 @@ export const dedupe = {
         const duplicates = new Duplicates({ withinMs, keysMax: Infinity }, log);
         const checkPartition = partitionCheck(log, 'key and identity', 'duplicates pass');
         const warnAbsent = warnOnce(log);
+        const isNew = (item: Item, node: StepNode): boolean => {
+          const own = identityOf === null ? [item.cause.source, item.id] : identityOf(item.value, contextOf(item));
+          checkStorable(own ?? null, 'by');
+          if (asKey(own) === null) {
+            warnAbsent(`by has returned nothing for event ${item.id}: such values pass without a check for duplicates`);
+            return true;
+          }
+          const identity = identityIn(item, own);
+          checkPartition(identity, node.partition);
+          definition.record(node.state);
+          const digest = twins === null ? undefined : digestOf(item);
+          if (!duplicates.add(identity, item.timeMs, node, digest)) return false;
+          const isKnown = (id: string) =>
+            duplicates.has(identityIn(item, [item.cause.source, id]), item.timeMs, node, digest);
+          return digest === undefined || !twins?.hasOne(item.id, isKnown);
+        };
         return {
           push(item, node) {
-            const own = identityOf === null ? [item.cause.source, item.id] : identityOf(item.value, contextOf(item));
-            checkStorable(own ?? null, 'by');
-            if (asKey(own) === null) {
-              warnAbsent(
-                `by has returned nothing for event ${item.id}: such values pass without a check for duplicates`,
-              );
-              return node.next(item);
-            }
-            const identity = identityIn(item, own);
-            checkPartition(identity, node.partition);
-            definition.record(node.state);
-            const digest = twins === null ? undefined : digestOf(item);
-            if (!duplicates.add(identity, item.timeMs, node, digest)) return;
-            const isKnown = (id: string) =>
-              duplicates.has(identityIn(item, [item.cause.source, id]), item.timeMs, node, digest);
-            if (digest === undefined || !twins?.hasOne(item.id, isKnown)) node.next(item);
+            if (isNew(item, node)) node.next(item);
+          },
+          // A deletion has an id too, but no value for `by`.
+          drop(drop, node) {
+            if (identityOf !== null || isNew(drop.item, node)) node.drop(drop);
           },
         };
       },

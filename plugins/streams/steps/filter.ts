@@ -4,7 +4,8 @@
  */
 
 import { fields, flag, optional } from 'threadkeeper/plugin';
-import { contextOf, hasOnlyBytes, withValue } from '../item.ts';
+import { contextOf } from '../item.ts';
+import { dropOf } from '../leaving.ts';
 import { passDrop, type Step, type StepKind, userFunction, validated } from '../step.ts';
 import { lowestRankAfter, type Origin } from './origin.ts';
 
@@ -17,17 +18,23 @@ export const filter = {
   keepsType: true,
   plan(given: unknown, options: unknown, origin: Origin | undefined) {
     const accepts = userFunction(given, 'its argument');
-    const deletes = validated(OPTIONS, options).deletes ?? (DELETES_AFTER.includes(origin?.kind ?? '') || null);
+    const chosen = validated(OPTIONS, options).deletes;
+    const deletes = chosen ?? (DELETES_AFTER.includes(origin?.kind ?? '') || null);
     const fromMsOf = lowestRankAfter(origin);
+    const reason = origin?.kind === 'window' ? 'withdrawn' : 'dropped';
     const step: Step = {
       push(item, node) {
         if (accepts(item.value, contextOf(item))) node.next(item);
-        // Bytes that nothing has decoded delete nothing, and the table has to recognize them (undecoded.ts).
-        else if (deletes && item.key !== '')
-          node.drop(hasOnlyBytes(item) ? item : withValue(item, null), fromMsOf(item));
+        else if (deletes) node.drop(dropOf(item, reason, fromMsOf(item)));
       },
       drop: passDrop,
     };
-    return { isUndecided: deletes === null, deletes: deletes === true, create: () => step };
+    return {
+      isUndecided: deletes === null,
+      isExplicit: chosen !== null,
+      deletes: deletes === true,
+      removesFor: deletes ? reason : undefined,
+      create: () => step,
+    };
   },
 } satisfies StepKind;

@@ -61,10 +61,11 @@ export const keep = {
   entries: {
     keyOfEntry: (name) => keyOfHistoryEntry(name) ?? keyOfEarlierResult(name) ?? KEY_TABLE_ENTRIES.keyOfEntry(name),
   },
-  plan(options: unknown, origin: Origin | undefined) {
+  /** @param filtered  the window whose results a filter takes back from this table, if any */
+  plan(options: unknown, origin: Origin | undefined, filtered: Origin | undefined) {
     const { name, ttlMs, historyMs } = validated(OPTIONS, options);
     const history = historyMs === null ? null : new History(historyMs, hasSessions(origin));
-    const fallsBack = origin?.kind === 'window' && origin.isFiltered;
+    const fallsBack = filtered !== undefined;
     return {
       name,
       table: {
@@ -78,7 +79,7 @@ export const keep = {
       create(setup) {
         const times = ttlMs === null ? null : new KeyTable(ttlMs);
         const rules = fallsBack && { changesForMs: changesForMs(setup), ttlMs: ttlMs ?? Infinity };
-        const earlier = rules ? new EarlierResults(rules, lowestRankAfter(origin)) : null;
+        const earlier = rules ? new EarlierResults(rules, lowestRankAfter(filtered)) : null;
         return keepStep(name ?? '', { times, history, earlier }, setup);
       },
     };

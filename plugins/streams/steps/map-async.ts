@@ -6,9 +6,9 @@ import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts'
 import type { CallingStep } from '../../../core/hooks/step-calls.ts';
 import { derived, written } from '../../../core/kit/fields.ts';
 import { type Item, ItemContext, keepsRecord, withOwnValue, withValue } from '../item.ts';
-import { parametersOf, type StepKind, type StepPlan, validated } from '../step.ts';
+import { passUnpacked } from '../leaving.ts';
+import { parametersOf, passDrop, type StepKind, type StepPlan, validated } from '../step.ts';
 import type { CallContext } from '../types.ts';
-import { stateless } from './stateless.ts';
 
 const OPTIONS = fields({
   concurrency: number({ min: 1, max: 1024, whole: true, otherwise: 16 }),
@@ -29,7 +29,7 @@ export const mapAsync = {
     const { retry = {}, ...limits } = validated(OPTIONS, options);
     const takesContext = parametersOf(given) > 1;
     return {
-      ...stateless((item, node) => node.next(item)),
+      create: () => ({ push: passUnpacked, drop: passDrop }),
       settings: { ...limits, retry },
       async call(item, attempt) {
         const own = withOwnValue(item);

@@ -8,8 +8,6 @@ import { objectIn } from './rules.ts';
 export interface Origin {
   readonly kind: string;
   readonly args: readonly unknown[];
-  /** Whether a `filter` that deletes stands in between. */
-  readonly isFiltered: boolean;
 }
 
 /** A window's result removes only the earlier results of the same window. Those have its rank, except while a session grows. */

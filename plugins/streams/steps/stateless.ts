@@ -1,7 +1,7 @@
 /** The steps without state, between `from` and `to`. */
 
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { contextOf, fromSide, type Item, ItemContext, keepsRecord, withId, withKey, withValue } from '../item.ts';
+import { contextOf, type Item, ItemContext, keepsRecord, withId, withKey, withValue } from '../item.ts';
 import { passDrop, type Step, type StepKind, type StepPlan, synchronous, userFunction } from '../step.ts';
 
 /** It also ends an endless generator. */
@@ -11,7 +11,7 @@ export function stateless(push: Step['push']): StepPlan {
   return { create: () => ({ push }) };
 }
 
-/** A step that only changes or looks at a value. Its function does not get those that a filter has dropped. */
+/** A step that only changes or looks at a value. Its function does not get a deletion. */
 function passingDrops(push: Step['push']): StepPlan {
   return { create: () => ({ push, drop: passDrop }) };
 }
@@ -82,8 +82,3 @@ export function keyIn(given: unknown, what: string): string {
   const found = typeof given === 'object' && given !== null ? 'an object' : String(given);
   throw new TypeError(`expected a string or a number as ${what}, found ${found}`);
 }
-
-export const merge = {
-  keepsType: true,
-  plan: () => stateless((item, node, side) => node.next(fromSide(item, side))),
-} satisfies StepKind;

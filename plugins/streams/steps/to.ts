@@ -6,8 +6,7 @@ import { jsonLossIn } from '../../../core/events/envelope/json-change.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { topicName, writeEvent } from '../../../core/hooks/topic-definition.ts';
 import { contextOf, eventOf, hasOnlyBytes, type Item, type OpenEvent } from '../item.ts';
-import { type StepKind, synchronous, userFunction, validated } from '../step.ts';
-import { stateless } from './stateless.ts';
+import { type Step, type StepKind, synchronous, userFunction, validated } from '../step.ts';
 
 const OPTIONS = fields({ type: optional(text()), tombstones: flag(false) });
 
@@ -21,15 +20,31 @@ export const to = {
     const name = topicName(topic);
     const idSuffix = earlier === 0 ? '' : `~to${earlier + 1}`;
     const idOf = givenId === undefined ? (item: Item) => item.id + idSuffix : ownIdBy(givenId);
-    const write = stateless((item, node) => {
-      const id = idOf(item);
+    const eventFor = (item: Item, id: string): OpenEvent => {
       const event = eventOf(item);
       event.id = id;
       if (type !== null) event.type = type;
-      const isDeletion = tombstones && item.value === null && !hasOnlyBytes(item);
-      node.leave({ event: isDeletion ? asTombstone(event, item) : withData(event, item, topic), topic: name });
-    });
-    return { ...write, topic: name, type, idSuffix: givenId === undefined ? idSuffix : null };
+      return event;
+    };
+    const step: Step = {
+      push(item, node) {
+        const event = eventFor(item, idOf(item));
+        const isDeletion = tombstones && item.value === null && !hasOnlyBytes(item);
+        node.leave({ event: isDeletion ? asTombstone(event, item) : withData(event, item, topic), topic: name });
+      },
+      drop({ item }, node) {
+        // The function `id` expects a value.
+        if (!hasOnlyBytes(item))
+          node.leave({ event: asTombstone(eventFor(item, item.id + idSuffix), item), topic: name });
+      },
+    };
+    return {
+      topic: name,
+      type,
+      idSuffix: givenId === undefined ? idSuffix : null,
+      writesTombstones: tombstones,
+      create: () => step,
+    };
   },
 } satisfies StepKind;
 

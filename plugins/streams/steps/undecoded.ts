@@ -5,7 +5,7 @@
 
 import { warnOnce } from 'threadkeeper/plugin';
 import { hasOnlyBytes, type Item } from '../item.ts';
-import { letterOf } from '../letters.ts';
+import { failAlone } from '../letters.ts';
 import type { StepNode, StepSetup } from '../step.ts';
 
 export const UNDECODED = 'its value is bytes that nothing decodes. Give its topic an entry in schemas';
@@ -13,14 +13,12 @@ export const UNDECODED = 'its value is bytes that nothing decodes. Give its topi
 /** @returns whether a failure has taken the place of the item's deletion */
 export type BytesGuard = (item: Item, node: StepNode, side?: number) => boolean;
 
-export function bytesGuard({ name, context }: StepSetup): BytesGuard {
-  const warn = warnOnce(context.log);
+export function bytesGuard(setup: StepSetup): BytesGuard {
+  const warn = warnOnce(setup.context.log);
   return (item, node, side = 0) => {
     if (item.value !== null || item.cause.data_base64 === undefined) return false;
     if (hasOnlyBytes(item)) {
-      const error = new TypeError(`step ${name}: ${UNDECODED}, and reprocess. For now, it deletes nothing`);
-      const event = letterOf({ type: 'result', item, side }, `${context.pipeline}/${name}`);
-      node.leave({ event, topic: null, failure: { error } });
+      failAlone(item, node, setup, `${UNDECODED}, and reprocess. For now, it deletes nothing`, side);
       return true;
     }
     // The function may have decoded the bytes itself, or mean any event as a deletion.

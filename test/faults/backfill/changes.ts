@@ -7,7 +7,7 @@ import type { FunctionName } from '../../release/oracle/functions.ts';
 import { type Definition, type Events, planOf } from '../../release/oracle/plan.ts';
 import { START_MS } from '../../release/oracle/random-events.ts';
 import type { Call, Step } from '../../release/oracle/steps.ts';
-import { givesWrongTables } from '../../release/oracle/wrong-tables.ts';
+import { isRefused } from '../../release/oracle/wrong-tables.ts';
 import { Prng } from '../../simulation/prng.ts';
 
 export interface Change
@@ -62,7 +62,7 @@ export function changeOf(seed: number): Change {
     const edits = dice.pick(Object.values(EDITS))(steps, definition);
     if (edits.length === 0) continue;
     const { what, at, step } = dice.pick(edits);
-    if (givesWrongTables(steps.with(at, step))) continue;
+    if (isRefused(steps.with(at, step))) continue;
     const isWhole = twist === 'failures' || (twist !== 'from' && dice.chance(0.2));
     return {
       ...definition,

@@ -105,7 +105,9 @@ const STEPS: Readonly<Record<string, (random: Prng, one: Chain, other: Chain) =>
     };
   },
   hopping(random, one) {
-    const everyMs = random.pick([1000, 4000]);
+    const drawnMs = random.pick([1000, 4000]);
+    // A window may not split the results of a longer one.
+    const everyMs = one.rows.some(({ time }) => time % 4000 === 3999) ? 4000 : drawnMs;
     const sizeMs = everyMs * random.between(1, 2);
     const ends = Array.from({ length: 400_000 / everyMs }, (_, at) => (at + 1) * everyMs);
     const windows = (own: readonly Row[], key: string) =>

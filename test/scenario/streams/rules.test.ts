@@ -204,8 +204,9 @@ t("a tombstone deletes a typed table's row, but bytes and a null that the schema
 t('it still fails if a function would get its null', async () => {
   const tables: readonly ((from: From) => Stream<unknown>)[] = [
     (from) => from(numbers).filter(() => true, { deletes: true }),
+    (from) => from(numbers).filter(Boolean, { deletes: false }),
     (from) => from(numbers, { time: () => 0 }),
-    (from) => from(numbers).dedupe({ by: String }),
+    (from) => from(numbers).dedupe({ by: (value, { time }) => [value, time] }),
     (from) => from(numbers).to('copies', { id: String }),
   ];
   for (const table of tables) {

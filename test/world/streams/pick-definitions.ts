@@ -1,7 +1,7 @@
 /** Picks the graphs of definitions. Each reads only sources, whose events stay in the order of time, so it is exact through any outage. */
 
 import type { Prng } from '../../simulation/prng.ts';
-import type { DefinedStage, Definition, Graph, MergeInput, Source } from '../auditor/graph.ts';
+import type { DefinedStage, Definition, Graph, MergeInput, Source, WindowKind } from '../auditor/graph.ts';
 import { Draft, pickAnyWindow, pickDedupe, pickFilter, pickJoin } from './pick-graph.ts';
 
 const TWO_SIDED = ['join', 'lookup', 'combineLatest'];
@@ -60,7 +60,17 @@ function pickStages(draft: Draft): DefinedStage[] {
     pickAnyWindow(chance),
   ]);
   const hasWindow = ['process', 'join', 'window'].includes(main.type) && chance.chance(0.3);
-  return [...(chance.chance(0.25) ? [pickDedupe(draft)] : []), main, ...(hasWindow ? [pickAnyWindow(chance)] : [])];
+  const first = chance.chance(0.25) ? [pickDedupe(draft)] : [];
+  const last = hasWindow ? [pickAnyWindow(chance)] : [];
+  return [...first, main, ...last.filter(({ kind }) => main.type !== 'window' || !splits(kind, main.kind))];
+}
+
+/** A stream refuses that. */
+function splits(outer: WindowKind, inner: WindowKind): boolean {
+  if ('session' in outer) return false;
+  if ('days' in inner) return !('days' in outer);
+  const spansMs = 'days' in outer ? [3_600_000] : Object.values('hopping' in outer ? outer.hopping : outer.tumbling);
+  return 'tumbling' in inner && spansMs.some((spanMs) => spanMs % inner.tumbling.sizeMs !== 0);
 }
 
 /**
