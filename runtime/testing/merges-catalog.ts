@@ -3,8 +3,8 @@
  * That is all that a topology has of the catalog: it checks no names, and reports nothing that is left behind.
  */
 
+import { readStateEvent } from '../../core/events/operators/state-log.ts';
 import { type CatalogChange, type CatalogEntry, changeCatalog } from '../../core/events/plan/catalog.ts';
-import { StoreTally } from '../../core/events/plan/mismatches.ts';
 import { stateTopicOf } from '../../core/events/topics/names.ts';
 import { wantedBy } from '../app/services/catalog/comparison.ts';
 import {
@@ -54,8 +54,10 @@ export function mergesCatalog(map: MapZnodes, eventLog: MemoryEventLog, seams: S
 function joinIn(change: CatalogChange, eventLog: MemoryEventLog): readonly Join[] {
   const { before, after, wanted } = change;
   if (wanted?.isMerged !== true || before === null || before.topic === after.topic) return [];
-  const tally = new StoreTally();
-  for (const event of eventLog.stored(stateTopicOf(after.storedName)).flat()) tally.add(event);
+  const hasState = eventLog
+    .stored(stateTopicOf(after.storedName))
+    .flat()
+    .some((event) => readStateEvent(event) !== null);
   const from = eventLog.stored(before.topic).length;
-  return tally.counts.operatorKeys ? [{ change, propagator: wanted.propagator, from }] : [];
+  return hasState ? [{ change, propagator: wanted.propagator, from }] : [];
 }

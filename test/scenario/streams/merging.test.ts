@@ -3,6 +3,7 @@
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { MapZnodes, testTopology, VirtualClock } from '../../../runtime/app/testing.ts';
+import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { Site, valuesOf } from './backfill-support.ts';
 import { add, at, numbers, SUM, TEN_SECONDS } from './support.ts';
@@ -61,6 +62,14 @@ for (const partitions of [1, 3]) {
     assert.equal((await app.status()).findings ?? [], []);
   });
 }
+
+t('a definition that has had ticks but no event yet begins to merge', async () => {
+  const before = await site.deploy(defined());
+  await eventually(async () => (await Array.fromAsync(before.read('p.state'))).length > 0);
+  const app = await site.deploy(defined(withTotal));
+  await feed(app, 1, 1);
+  assert.equal(await valuesOf(app, 'p/totals'), { all: KEYS.length });
+});
 
 t('a reload adds a second input to a running definition, and its rollback goes on merging', async () => {
   const app = await site.deploy(defined());

@@ -81,7 +81,8 @@ export function joinsIn(changes: readonly CatalogChange[]): readonly Join[] {
     if (wanted?.isMerged !== true || before === null || before.topic === after.topic) return [];
     const { propagator } = wanted;
     const left = after.earlier.findLast((place) => place.propagator === propagator)?.left;
-    return left?.operatorKeys ? { change, propagator, from: left.partitions ?? 1 } : [];
+    // A tick records the list of steps even without events, and only a join makes that list say that it merges.
+    return left?.operatorKeys || left?.hasRead === false ? { change, propagator, from: left.partitions ?? 1 } : [];
   });
 }
 
