@@ -5,11 +5,18 @@
 
 import type { UndecidedFilter } from '../../core/events/plan/step-flow.ts';
 import { spanText } from '../../core/kit/findings/finding.ts';
+import type { Call } from './builder.ts';
 import { tablesAfter } from './deletions.ts';
-import type { Node } from './graph.ts';
 import type { Kind } from './kinds.ts';
 import { sqlForRows } from './sql-advice.ts';
 import type { SourcePlan } from './steps/from.ts';
+
+/** A step of the graph. */
+interface Node extends Call {
+  readonly at: number;
+  readonly name: string;
+  readonly parents: readonly Node[];
+}
 
 /** Their values stand for those that they get, under the same key. */
 const KEEP_KEYS: readonly Kind[] = ['map', 'filter', 'tap', 'mapAsync', 'dedupe', 'merge', 'lookup', 'expiry'];
