@@ -135,8 +135,10 @@ export class BatchBuffer {
 
   #putAnyText(at: number, text: string): number {
     // Nearly all strings have one byte per character.
-    const reserved = varintBytes(text.length);
-    return this.putLength(at, reserved, this.putUtf8(at + reserved, text));
+    const bytes = this.reach(at + VARINT_BYTES_MAX + 3 * text.length);
+    const start = putVarint(bytes, at, text.length);
+    const size = encode.call(bytes, text, start);
+    return size === text.length ? start + size : this.putLength(at, start - at, start + size);
   }
 
   /** Writes a text without a count. */

@@ -14,7 +14,7 @@ import { parseJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { encodingFrom, textOrNull, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, parseStoredEvent, withoutNulls } from './envelope.ts';
-import { ENTRY_HEADER, isShortEntry, shortEntry } from './short-entry.ts';
+import { ENTRY_HEADER, EncodedEntry, isShortEntry, shortEntry } from './short-entry.ts';
 import { dataTextOf, withoutText } from './text-data.ts';
 
 /** The key, the value and the headers of a Kafka record. */
@@ -160,7 +160,9 @@ export function kindOf({ data, data_base64: base64 }: CloudEvent, usual: UsualKi
 }
 
 /** The record's value, as bytes or as text. */
-export function recordValue({ data, data_base64: base64 }: CloudEvent, kind: DataKind): Buffer | string | null {
+export function recordValue(event: CloudEvent, kind: DataKind): Buffer | string | null {
+  if (event instanceof EncodedEntry) return event.json ?? null;
+  const { data, data_base64: base64 } = event;
   if (base64 !== undefined) return Buffer.from(base64, 'base64');
   return kind === 'text' ? String(data) : (stringifyData(data) ?? null);
 }

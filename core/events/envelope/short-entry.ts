@@ -25,6 +25,30 @@ export function shortEntry(id: string, partitionkey: string, data?: unknown): Cl
   return { specversion: '1.0', id, source: SOURCE, type: STATE_TYPE, partitionkey, data };
 }
 
+/** A short entry on its way to a commit. It brings its JSON along, so that nothing has to walk its data again. A copy of it is a plain one. */
+export class EncodedEntry implements CloudEvent {
+  readonly [attribute: string]: unknown;
+  readonly specversion = '1.0';
+  readonly id: string;
+  readonly source = SOURCE;
+  readonly type = STATE_TYPE;
+  readonly partitionkey: string;
+  readonly data: unknown;
+  readonly #json: string | undefined;
+
+  /** @param json  of the data. Both are undefined for a deletion */
+  constructor(id: string, partitionkey: string, data: unknown, json: string | undefined) {
+    this.id = id;
+    this.partitionkey = partitionkey;
+    this.data = data;
+    this.#json = json;
+  }
+
+  get json(): string | undefined {
+    return this.#json;
+  }
+}
+
 export function isShortEntry(event: CloudEvent): boolean {
   if (event.source !== SOURCE || event.type !== STATE_TYPE || !event.partitionkey) return false;
   let attributes = 0;

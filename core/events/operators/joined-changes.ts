@@ -4,7 +4,7 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { type RecordStamp, STATE_TYPE, shortEntry } from '../envelope/short-entry.ts';
+import { EncodedEntry, type RecordStamp, STATE_TYPE } from '../envelope/short-entry.ts';
 import type { TableChange } from './state-table.ts';
 
 /** What one batch has changed in one table. */
@@ -57,7 +57,11 @@ export class JoinedChanges {
         const data: unknown = value instanceof EntryText ? JSON.parse(value.text) : value;
         const id = nextId(partition);
         const partitionkey = `${lead}${JSON.stringify(key)}]`;
-        records.push(stamp === null ? shortEntry(id, partitionkey, data) : fullEntry(stamp, id, partitionkey, data));
+        if (stamp !== null) records.push(fullEntry(stamp, id, partitionkey, data));
+        else {
+          const json = value instanceof EntryText ? value.text : JSON.stringify(value);
+          records.push(new EncodedEntry(id, partitionkey, data, json));
+        }
       }
     }
     return records;

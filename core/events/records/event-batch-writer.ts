@@ -9,6 +9,7 @@ import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { kindOf, recordValue, type UsualKind, usualKindOf } from '../envelope/kafka-binding.ts';
 import { recordToWrite } from '../envelope/passed-record.ts';
+import { EncodedEntry } from '../envelope/short-entry.ts';
 import { dataTextOf, withoutText } from '../envelope/text-data.ts';
 import { HeaderWriter } from './header-writer.ts';
 import { NOT_PLAIN, putJson } from './json-value.ts';
@@ -38,6 +39,7 @@ export class EventBatchWriter {
    * @throws TypeError for data that JSON cannot say
    */
   add(given: CloudEvent, timeMs: number): void {
+    if (given instanceof EncodedEntry) return this.#addEntry(given, timeMs);
     if (RECORD in given) return this.#addPassed(given, timeMs);
     const json = dataTextOf(given);
     const event = json === undefined ? given : withoutText(given);
@@ -55,6 +57,13 @@ export class EventBatchWriter {
       if (value === null) dataType = null;
     }
     buffer.endRecord(this.#headers.put(at, event, dataType), timeMs);
+  }
+
+  #addEntry({ id, partitionkey, json }: EncodedEntry, timeMs: number): void {
+    const buffer = this.#buffer;
+    const valueAt = buffer.putText(buffer.beginRecord(timeMs, buffer.count), partitionkey);
+    const at = json === undefined ? buffer.putBytes(valueAt, null) : buffer.putText(valueAt, json);
+    buffer.endRecord(this.#headers.putShort(at, id), timeMs);
   }
 
   #addPassed(event: CloudEvent, nowMs: number): void {

@@ -30,6 +30,8 @@ interface LastAttribute {
 }
 
 const OTHER_ATTRIBUTES = -1;
+/** The count of headers and the length of the name, as zigzag varints, and the name. */
+const SHORT_LEAD = Uint8Array.of(2, 2 * ENTRY_HEADER.length, ...Buffer.from(ENTRY_HEADER));
 
 export class HeaderWriter {
   readonly #buffer: BatchBuffer;
@@ -49,7 +51,7 @@ export class HeaderWriter {
 
   /** Writes the headers with their count. @param dataType  the data's kind, where a reader could not tell it by the content type */
   put(at: number, event: CloudEvent, dataType: DataKind | null): number {
-    if (isShortEntry(event)) return this.#putShort(at, event.id);
+    if (isShortEntry(event)) return this.putShort(at, event.id);
     const { count } = this.#buffer;
     const mayCopy =
       count === this.#nextRecord &&
@@ -69,10 +71,14 @@ export class HeaderWriter {
     this.#nextRecord = -1;
   }
 
-  #putShort(begin: number, id: string): number {
+  /** The one header of a short entry. */
+  putShort(at: number, id: string): number {
     const buffer = this.#buffer;
-    this.forget();
-    return buffer.putBefore(begin, 1, buffer.putText(buffer.putText(begin + 1, ENTRY_HEADER), id), 1);
+    const idAt = at + SHORT_LEAD.length;
+    this.#nextRecord = -1;
+    const bytes = buffer.reach(idAt);
+    for (let index = 0; index < SHORT_LEAD.length; index++) bytes[at + index] = SHORT_LEAD[index] as number;
+    return buffer.putText(idAt, id);
   }
 
   #putLikeLast(begin: number, event: CloudEvent): number {

@@ -3,7 +3,7 @@ import { batchFault, CorruptBatchError, readBatchHeader } from '../../../../../c
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/envelope/kafka-binding.ts';
 import { eventOfRecord } from '../../../../../core/events/envelope/passed-record.ts';
-import { ENTRY_HEADER, shortEntry } from '../../../../../core/events/envelope/short-entry.ts';
+import { ENTRY_HEADER, EncodedEntry, shortEntry } from '../../../../../core/events/envelope/short-entry.ts';
 import { EventBatchWriter } from '../../../../../core/events/records/event-batch-writer.ts';
 import { eventIn, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
 import { RANGE_KEYS } from '../../../../../core/events/records/known-keys.ts';
@@ -137,6 +137,20 @@ t('a record that differs little from those before it reads as it does alone', ()
     }
   }
   assert.ok(timed > 0);
+});
+
+t('an entry that brings its JSON along is written as the same record', () => {
+  const [encoded, plain] = [new EventBatchWriter(), new EventBatchWriter()];
+  // The sizes around which a length takes another byte.
+  const texts = [0, 29, 31, 61, 62, 8189, 8190].flatMap((length) => ['x'.repeat(length), 'é'.repeat(length)]);
+  for (const value of [undefined, null, 0, { a: ['"\ud800'] }, ...texts]) {
+    const entry = new EncodedEntry('p.1', `[0,"steps",${JSON.stringify(value)}]`, value, JSON.stringify(value));
+    const copy = shortEntry(entry.id, entry.partitionkey, value);
+    encoded.add(entry, 1000);
+    plain.add(copy, 1000);
+    assert.equal(writeKafkaRecord(entry), writeKafkaRecord(copy));
+  }
+  assert.equal(encoded.finish(null), plain.finish(null));
 });
 
 t("an entry of a definition's change log has one header, and reads back as it was written", () => {
