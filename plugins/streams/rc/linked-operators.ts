@@ -80,11 +80,7 @@ export class LinkedOperators implements OperatorSteps, OperatorRun {
   }
 }
 
-/** The steps use it only to undo a result. */
+/** The steps use it only to undo a result, and never look into a savepoint. */
 function allTablesOf(host: OperatorHost): StateStore {
-  const undoable: Pick<StateStore, 'savepoint' | 'undoTo'> = {
-    savepoint: () => ({ length: 0, undo: host.state.savepoint() }),
-    undoTo: (savepoint: { readonly length: number; readonly undo?: () => void }) => savepoint.undo?.(),
-  };
-  return undoable as StateStore;
+  return { savepoint: () => host.state.savepoint(), undoTo: (undo: () => void) => undo() } as unknown as StateStore;
 }
