@@ -1,7 +1,7 @@
 // timeout: 1800s
 /**
  * A kept table equals the same query over its events, whenever they arrive and whatever is deployed. See `tables/README.md`.
- * `SEEDS=300` plays more, `DRAWS=imports,restarts` allows only those kinds of trouble, and `STORY=FILE` replays a failure.
+ * `SEEDS=300` plays more, `FROM=151` skips those before, `DRAWS=imports,restarts` allows only those kinds of trouble, and `STORY=FILE` replays a failure.
  */
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { AppStage, KitStage, SITES } from './tables/stages.ts';
 import { type Story, tell } from './tables/story.ts';
 
 const t = suite('right tables', { timeoutMs: 1_700_000 });
-const { STORY, SEED, SEEDS, SITES: places, DRAWS: named = 'all' } = process.env;
+const { STORY, SEED, SEEDS, FROM = 1, SITES: places, DRAWS: named = 'all' } = process.env;
 const allowed: readonly Draw[] = named === 'all' ? DRAWS : DRAWS.filter((draw) => named.split(',').includes(draw));
 const isUsual = (STORY ?? SEED ?? SEEDS) === undefined;
 /** A real app costs ten times as much for each seed, so it gets more than the usual one only if you ask for it. */
@@ -40,7 +40,8 @@ function save(story: Story, seed: number): string {
 }
 
 /** `SEED` may list several. */
-const seedsOr = (usual: readonly number[]) => (isUsual ? usual : (SEED?.split(',').map(Number) ?? seedsToPlay(1)));
+const seedsOr = (usual: readonly number[]) =>
+  isUsual ? usual : (SEED?.split(',').map(Number) ?? seedsToPlay(1).slice(Number(FROM) - 1));
 
 function tallyOf(excuses: readonly string[]): string {
   const kinds = ['none', ...EXCUSES].filter((kind) => excuses.includes(kind));

@@ -15,6 +15,7 @@ const FIXED: readonly Kind[] = [
 const SESSION: Kind = { session: { gapMs: 9000 } };
 const DAY_MS = 86_400_000;
 const BY_GROUP: Step = { type: 'keyBy', by: 'group' };
+const SAME: Step = { type: 'map', factor: 1 };
 const WRAP: Step = { type: 'wrap' };
 const WHERE: Step = { type: 'filter', deletes: true, isDefault: false };
 /** Its default is to delete. */
@@ -60,9 +61,9 @@ class Parts {
   }
 
   /** Steps without state, on facts. */
-  head(): readonly Step[] {
+  head(map: Step = { type: 'map', factor: 2 }): readonly Step[] {
     const filter = this.maybe({ type: 'filter', deletes: false, isDefault: true });
-    return [...filter, ...this.maybe({ type: 'map', factor: 2 }), ...this.maybe(BY_GROUP)];
+    return [...filter, ...this.maybe(map), ...this.maybe(BY_GROUP)];
   }
 
   having(): readonly Step[] {
@@ -107,6 +108,17 @@ class Parts {
 
 const ORDERED: readonly Rule[] = ['first', 'last'];
 
+/** The rc file cannot compute, and its windows have neither `top` nor `where`. */
+const RC_SHAPES = {
+  rcKeep: (parts) => parts.head(SAME),
+  rcRows: (parts) => [...parts.maybe(SAME), ...parts.where(), ...parts.maybe(SAME)],
+  rcGroups: (parts) => [...parts.where(), ...parts.maybe(SAME), parts.groupBy(ORDERED), ...parts.having()],
+  rcWindow(parts) {
+    const rules = parts.rules(ORDERED).filter((rule) => rule !== 'top' && rule !== 'large');
+    return [...parts.head(SAME), { ...parts.last(parts.chance.pick([SESSION, ...FIXED])), rules }, ...parts.having()];
+  },
+} satisfies Record<string, (parts: Parts) => readonly Step[]>;
+
 const SHAPES = {
   keep: (parts) => parts.head(),
   rows: (parts) => [...parts.where(), ...parts.maybe({ type: 'map', factor: 2 })],
@@ -147,6 +159,7 @@ const SHAPES = {
   process: (parts) => [...parts.head(), parts.named('process'), ...parts.maybe(parts.last())],
   latest: (parts) => [...parts.maybe(parts.inner()), parts.named('combineLatest')],
   limits: (parts) => [parts.inner(), parts.named('combineLatest'), parts.named('scan')],
+  ...RC_SHAPES,
 } satisfies Record<string, (parts: Parts) => readonly Step[]>;
 
 export type Shape = keyof typeof SHAPES;
@@ -164,7 +177,10 @@ export const PROMPT_SHAPES: readonly Shape[] = [
 ];
 /** They read `rows`, and a row may leave at each of their steps. */
 export const ROW_SHAPES: readonly Shape[] = ['rows', 'groups', 'deletions', 'lookedUp', 'expiring'];
-export const ALL_SHAPES = (Object.keys(SHAPES) as readonly Shape[]).filter((shape) => shape !== 'limits');
+export const ALL_SHAPES = (Object.keys(SHAPES) as readonly Shape[]).filter(
+  (shape) => shape !== 'limits' && !(shape in RC_SHAPES),
+);
+export const CONFIGURED_SHAPES: readonly Shape[] = ['rcKeep', 'rcRows', 'rcGroups', 'rcWindow', 'rcWindow'];
 /** They need a hit before each row: see `hasOneOrder` in judge.ts. */
 export const LIMIT_SHAPES: readonly Shape[] = ['limits', 'limits', 'latest', 'window'];
 
@@ -183,7 +199,11 @@ export function drawTable(chance: Prng, name: string, shapes: readonly Shape[]):
   const fitted = steps.map((step) =>
     shape === 'emitted' && isFixed(step) && 'hopping' in step.kind ? { ...step, early: false } : step,
   );
-  return withHistory(chance, { name, from: ROW_SHAPES.includes(shape) ? 'rows' : 'hits', steps: fitted });
+  return withHistory(chance, {
+    name,
+    from: [...ROW_SHAPES, 'rcRows', 'rcGroups'].includes(shape) ? 'rows' : 'hits',
+    steps: fitted,
+  });
 }
 
 /** A table that shares the first step with state of `other`. Null if it has no such step. */

@@ -3,6 +3,7 @@
 import { Prng } from '../../simulation/prng.ts';
 import {
   ALL_SHAPES,
+  CONFIGURED_SHAPES,
   drawBranch,
   drawChange,
   drawTable,
@@ -34,6 +35,10 @@ const KEYS = ['a', 'b', 'c', 'd'];
 const USERS = ['ada', 'bob', 'eve'];
 /** Never reached. */
 const FAR_AHEAD_SECONDS = 7200;
+/** One seed in so many has the operators of an rc file. */
+const CONFIGURED_EVERY = 6;
+/** Those are a line with one table. And an event that their first `filter` drops is never too early. */
+const NOT_CONFIGURED: readonly Draw[] = ['additions', 'changes', 'fast'];
 
 class Author {
   readonly #chance: Prng;
@@ -47,15 +52,18 @@ class Author {
   #second = 0;
   #hasChanged = false;
 
-  constructor(chance: Prng, draws: readonly Draw[]) {
+  constructor(chance: Prng, draws: readonly Draw[], shapes?: readonly Shape[]) {
     this.#chance = chance;
     this.#draws = draws;
-    this.#shapes = chance.chance(0.1) ? LIMIT_SHAPES : chance.pick([PROMPT_SHAPES, ROW_SHAPES, ALL_SHAPES, ALL_SHAPES]);
+    this.#shapes =
+      shapes ?? (chance.chance(0.1) ? LIMIT_SHAPES : chance.pick([PROMPT_SHAPES, ROW_SHAPES, ALL_SHAPES, ALL_SHAPES]));
   }
 
   story(): Story {
     const chance = this.#chance;
-    for (let count = chance.between(1, 3); count > 0; count -= 1) this.#tables = [...this.#tables, this.#newTable()];
+    const isConfigured = this.#shapes === CONFIGURED_SHAPES;
+    for (let count = isConfigured ? 1 : chance.between(1, 3); count > 0; count -= 1)
+      this.#tables = [...this.#tables, this.#newTable()];
     const tables = this.#tables;
     const moves = Array.from({ length: chance.between(5, 8) }, () => this.#move(this.#action()));
     // What a backfill leaves in the steps shows only in later results.
@@ -64,6 +72,7 @@ class Author {
       partitions: chance.pick([1, 1, 3]),
       retentionMs: this.#draws.includes('retention') ? 50_000 : null,
       isCompacted: this.#draws.includes('compaction'),
+      isConfigured,
       tables,
       moves: [...moves, { second: this.#second + 70, events: [], isBacklog: false }],
     };
@@ -182,5 +191,10 @@ export function drawStory(seed: number, allowed: readonly Draw[]): Story {
   const isRare = (draw: Draw) => ['untimed', 'fast', 'retention', 'compaction'].includes(draw);
   const own = DRAWS.filter((draw) => chance.chance(isRare(draw) ? 0.25 : 0.5));
   const draws = own.filter((draw) => allowed.includes(draw));
-  return new Author(chance, draws).story();
+  if (seed % CONFIGURED_EVERY !== 0) return new Author(chance, draws).story();
+  return new Author(
+    chance,
+    draws.filter((draw) => !NOT_CONFIGURED.includes(draw)),
+    CONFIGURED_SHAPES,
+  ).story();
 }

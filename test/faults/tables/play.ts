@@ -129,10 +129,11 @@ class Player {
     }
   }
 
-  /** The query needs to know the time. With several partitions, only `advanceTime` tells it. */
+  /** The query needs to know the time. With several partitions, or behind an operator that drops events, only `advanceTime` tells it. */
   #hasMovedAllClocks({ second, events }: Move): boolean {
     const readsHits = this.#tables.some((table) => reads(table, 'hits'));
     return (
+      !this.#story.isConfigured &&
       this.#story.partitions === 1 &&
       readsHits &&
       events.some((event) => event.topic === 'hits' && event.second === second)

@@ -20,6 +20,7 @@ import { start } from '../../support/start-runtime.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { unchecked } from '../../support/unchecked.ts';
 import { definitionOf, NAME, OUTPUT } from './definition.ts';
+import { pipelineOf } from './operators.ts';
 import type { App, Stage } from './play.ts';
 import { msOf, type Story, type Table } from './story.ts';
 
@@ -52,8 +53,14 @@ export class KitStage implements Stage {
 
   async deploy(tables: readonly Table[]): Promise<void> {
     await this.close();
-    const [handlers, topics] = [[definitionOf(tables)], topicsOf(this.#story)];
-    this.#topology = await testTopology({ handlers, topics, clock: this.#clock, znodes: this.#znodes, realWaitMs: 0 });
+    const own = this.#story.isConfigured ? { pipelines: tables.map(pipelineOf) } : { handlers: [definitionOf(tables)] };
+    this.#topology = await testTopology({
+      ...own,
+      topics: topicsOf(this.#story),
+      clock: this.#clock,
+      znodes: this.#znodes,
+      realWaitMs: 0,
+    });
   }
 
   async runTo(second: number): Promise<void> {
@@ -119,9 +126,11 @@ export class AppStage implements Stage {
       propagator: await this.#propagator(),
       topics: { hits: { partitions }, rows: { partitions }, [OUTPUT]: { partitions: 1 } },
     };
-    if (this.#site === 'ownThread') return await this.#startOnOwnThread(tables, config);
+    const { isConfigured } = this.#story;
+    if (this.#site === 'ownThread' && !isConfigured) return await this.#startOnOwnThread(tables, config);
     const onThreads = () => this.#write(`export default definitionOf(${JSON.stringify(tables)}, { threads: 2 });`);
-    const pipelines = [this.#site === 'threads' ? onThreads() : definitionOf(tables)];
+    const configured = () => tables.map((one) => ({ ...pipelineOf(one), threads: this.#site === 'threads' ? 2 : 0 }));
+    const pipelines = isConfigured ? configured() : [this.#site === 'threads' ? onThreads() : definitionOf(tables)];
     const app = await start({ cwd: this.#directory.path, config: unchecked({ ...config, pipelines }), log() {} });
     this.#running = { app, stop: () => app.close() };
   }

@@ -91,6 +91,8 @@ export interface Story {
   readonly retentionMs: number | null;
   /** Whether `rows` is. */
   readonly isCompacted: boolean;
+  /** Its one table is written as the operators of an rc file. */
+  readonly isConfigured?: boolean;
   readonly tables: readonly Table[];
   readonly moves: readonly Move[];
 }
