@@ -140,14 +140,16 @@ function filtered(chain: Chain, operator: ListedOperator): Chain {
 
 function mapped(chain: Chain, operator: ListedOperator): Chain {
   const apply = applying(operator);
-  return chain.map(
-    describing<Read>(operator.options, (_, { event }) => {
-      const { type, subject, data = null } = apply(event) as CloudEvent;
-      // A step follows such a change of its event.
-      Object.assign(event, { type }, subject !== undefined && { subject });
-      return data;
-    }),
-  );
+  const change = describing<Read>(operator.options, (_, { event }) => {
+    const { type, subject, data = null } = apply(event) as CloudEvent;
+    // A step follows such a change of its event.
+    Object.assign(event, { type }, subject !== undefined && { subject });
+    return data;
+  });
+  const origins = Object.values(optionsOf(operator.options).data ?? {});
+  const readsData = origins.some(({ part = '' }) => part === 'data' || part.startsWith('data.'));
+  // As for a function of the value alone, an event without data is then a deletion (deletions.ts).
+  return chain.map(readsData ? Object.defineProperty(change, 'length', { value: 1 }) : change);
 }
 
 function windowed(chain: Chain, operator: ListedOperator): Chain {
