@@ -27,7 +27,7 @@ const STEPS = {
   tap: STATELESS,
   flatMap: STATELESS,
   keyBy: STATELESS,
-  merge: STATELESS,
+  merge: `${LEFT}.filter((_, { time }) => time % 60_000 < 5000, { deletes: true }).merge(from('right'))`,
   to: STATELESS,
   keep: `${LEFT}.window({ tumbling: { sizeMs: 1000 } }).${COUNT}.keep({ name: 'past', historyMs: 1e12 })`,
   scan: `${LEFT}.scan((sum, { n }) => sum + n, 0, { ttlMs: 600_000 })`,
@@ -40,7 +40,8 @@ const STEPS = {
   combineLatest: `${LEFT}.combineLatest(from('right'))`,
   process: `${LEFT}.process({ handle: (_, { state = 0, time }) => ({ state: state + 1, timers: { end: { at: time + 600_000 } } }),
     onTimer: (_, { state }) => ({ emit: [state] }) })`,
-} satisfies Record<Kind, string>;
+  expiry: `${LEFT}.keep({ name: 'recent', ttlMs: 600_000 }).groupBy(({ n }) => n % 5).${COUNT}`,
+} satisfies Record<Exclude<Kind, 'operator'>, string>;
 
 const DEFINITIONS = new Map(Array.from(Object.entries(STEPS), ([kind, steps]) => [steps, `of-${kind.toLowerCase()}`]));
 const NAMES = [...DEFINITIONS.values()];
@@ -100,7 +101,7 @@ async function continueOn(app: Runtime): Promise<Record<string, unknown>> {
     const keys = ['key 0', 'key 7', 'key 8', `key ${KEYS - 1}`, '1', '2'];
     const read = () => Promise.all(keys.map((key) => app.stateOf(name, key)));
     const before = await read();
-    if (/join|window|sliding|lookup|latest|process/.test(name))
+    if (/join|window|sliding|lookup|latest|process|expiry/.test(name))
       await app.advanceTime(name, new Date(START_MS + 700_000).toISOString());
     const values = [...before, ...(await read())];
     assert.ok(
