@@ -80,7 +80,7 @@ export class OwnTables implements TableCalls {
   settle(table: number, how: Parameters<TableCalls['settle']>[1]): void {
     const copy = this.#copies.get(table);
     if (how !== 'undo') copy?.state[how]();
-    else for (const table of copy?.state.tables ?? []) table.undoTo({ length: 0 });
+    else for (const table of copy?.state.tables ?? []) table.undoTo(0);
   }
 
   onCommitted(table: number, id: string): void {
