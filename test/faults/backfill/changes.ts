@@ -100,6 +100,8 @@ function tablesOf(steps: readonly Step[], definition: string): Change['tables'] 
     .map(({ name, historyMs }) => ({
       name: name ? `${definition}/${name}` : definition,
       hasHistory: Boolean(historyMs),
+      // Only `setState` asks, and no change has one.
+      hasTotals: false,
     }));
 }
 
