@@ -1,12 +1,15 @@
 /**
  * Keeps one table equal to its source, in rounds. A round reads what the source had when it began, so a caller that waits for the next
  * round sees all earlier writes. All callers that come during a round share the next one.
+ *
+ * A round ends with the indexes and summaries. In a flood, that is put off until a caller waits, or the flood is over.
  */
 
 import type { TableSpec } from '../../core/events/tables/spec.ts';
 import type { TableStatus } from '../../core/events/tables/status.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { SerialQueue } from '../../core/kit/serial-queue.ts';
+import { monotonicMs } from '../kit/clock.ts';
 import { LATE, within } from '../kit/race-abort.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
 import type { TableState } from './stored-table.ts';
@@ -14,12 +17,18 @@ import type { TableChange } from './writer.ts';
 
 /** Reads wait for an absent broker without end, and a caller would not know why. */
 export const SILENCE_MS = 20_000;
+/** Keeping indexes and summaries row by row costs about ten times as much as filling them at once. */
+const FLOOD = { changesMin: 4096, shareOfRows: 1 / 4 };
+/** A statement runs after its round, and has to find the indexes still there. */
+const ASKED_MS = 3000;
 
 /** What a feed does with its table. */
 export interface FedTable {
   readonly spec: TableSpec;
   readonly state: TableState;
   write(change: TableChange): Promise<void>;
+  /** Call it before so many changes. For a flood, the table does without its indexes and summaries, as in a build. */
+  expect(changes: number): Promise<void>;
   /** Starts a round, because the source may have changed. */
   wake(): void;
 }
@@ -66,6 +75,10 @@ export class Follower implements FedTable {
   #interruptions = 0;
   #isThorough = true;
   #isClosed = false;
+  /** How many callers wait for a round, and when the last one had it. */
+  readonly #callers = { count: 0, lastMs: -Infinity };
+  /** Set during a flood, with the table's count of changes at the last check. */
+  #flood: { readonly changes: number } | null = null;
 
   constructor(options: FollowerOptions) {
     this.spec = options.spec;
@@ -75,18 +88,24 @@ export class Follower implements FedTable {
   }
 
   /** Resolves once the table is built and has all earlier writes, or is closed. @throws why it is stopped */
-  sync(): Promise<void> {
-    this.#next ??= this.#rounds
-      .run(() => this.#round())
-      .then((isWhole) => (isWhole || this.#isClosed ? undefined : this.sync()));
-    return this.#next;
+  async sync(): Promise<void> {
+    this.#callers.count += 1;
+    try {
+      await this.#nextRound();
+    } finally {
+      this.#callers.count -= 1;
+      this.#callers.lastMs = monotonicMs();
+    }
   }
 
   wake(): void {
-    if (this.#next === null) this.sync().catch(() => {}); // `problem` has it
+    if (this.#next === null) this.#nextRound().catch(() => {}); // `problem` has it
   }
 
+  /** Called every few seconds. */
   check(): void {
+    const { changes } = this.state;
+    if (this.#flood !== null) this.#flood = changes - this.#flood.changes < FLOOD.changesMin ? null : { changes };
     this.#isThorough = true;
     this.wake();
   }
@@ -95,6 +114,15 @@ export class Follower implements FedTable {
     const { changes, isBuilt } = this.state;
     this.state = await this.#options.write(change);
     if (this.state.changes !== changes || this.state.isBuilt !== isBuilt) this.#options.onChange();
+  }
+
+  async expect(changes: number): Promise<void> {
+    const { isBuilt, rows } = this.state;
+    if (!isBuilt || changes < Math.max(FLOOD.changesMin, rows * FLOOD.shareOfRows)) return;
+    if (this.spec.indexes.length + this.spec.summaries.length === 0) return;
+    if (monotonicMs() < this.#callers.lastMs + ASKED_MS) return;
+    this.#flood = { changes: -Infinity };
+    await this.write({ isBuilt: false });
   }
 
   /** Ends the running round first, so that nothing which it has read is written afterwards. */
@@ -113,6 +141,13 @@ export class Follower implements FedTable {
     return this.between(() => this.feed.close());
   }
 
+  #nextRound(): Promise<void> {
+    this.#next ??= this.#rounds
+      .run(() => this.#round())
+      .then((isWhole) => (isWhole || this.#isClosed ? undefined : this.#nextRound()));
+    return this.#next;
+  }
+
   /** @returns false if it was interrupted */
   async #round(): Promise<boolean> {
     this.#next = null;
@@ -121,6 +156,8 @@ export class Follower implements FedTable {
     this.#isThorough = false;
     try {
       await this.feed.catchUp(round);
+      if (this.#callers.count > 0) this.#flood = null;
+      if (!this.state.isBuilt && this.#flood === null) await this.write({ isBuilt: true });
       this.#setProblem(undefined);
       return true;
     } catch (error) {

@@ -1,16 +1,30 @@
 /**
  * Feeds a table from a handler's state, a kept table or its history. It notes which keys and windows each commit changes, and then reads
- * them from the pipeline's store of keys, as `states` does. So it has no position, and each start builds it from that store.
+ * them from the pipeline's store of keys, as `states` does. After a restart, the state topic says which keys have changed since the table's
+ * position, and the table trusts that position by the same rules as the store does.
  */
 
 import type { Subscription } from 'rxjs';
 import { keyOfEntryRecord, StoredEntries } from '../../core/events/entries/stored-entries.ts';
+import { KEPT_VIEW } from '../../core/events/results/kept-changes.ts';
 import { placeOfKey } from '../../core/events/state/kept-values.ts';
 import type { KeyStore } from '../../core/events/state/key-store.ts';
-import { isPartialRecord, windowIn } from '../../core/events/state/partial-mark.ts';
-import { keyInNoteName, keyNoteRange, type StoreRecord } from '../../core/events/state/record-format.ts';
-import { type Row, rowOfState } from '../../core/events/tables/rows.ts';
+import {
+  keyInNoteName,
+  keyNoteRange,
+  readStoreEvent,
+  type StoreRecord,
+} from '../../core/events/state/record-format.ts';
+import {
+  findingsAfter,
+  NO_FINDINGS,
+  reasonToRebuild,
+  type StorePosition,
+  startOffsetOf,
+  type TopicRead,
+} from '../../core/events/state/store-trust.ts';
 import { CHOOSE_ROWS } from '../../core/events/tables/spec.ts';
+import type { StatePosition, StateText } from '../../core/events/tables/state-rows.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { splitTableName } from '../../core/kit/table-names.ts';
 import { raceAbort } from '../kit/race-abort.ts';
@@ -22,7 +36,7 @@ const PAGE_NAMES = 256;
 /** The notes of all entries. */
 const ENTRIES = { from: 'e/', before: 'e0' };
 
-type StateSource = Pick<Pipelines, 'keys' | 'config'>;
+type StateSource = Pick<Pipelines, 'keys' | 'config' | 'services'>;
 
 export class StateFeed implements Feed {
   readonly #table: FedTable;
@@ -47,9 +61,14 @@ export class StateFeed implements Feed {
     );
     const [changed, wasListed] = [this.#changed, this.#isListed];
     [this.#changed, this.#isListed] = [new Set(), true];
+    const reached = source.all.store.mirror.position;
     try {
-      if (!wasListed) return await this.#list(source, signal);
-      for (const names of pagesOf([...changed])) await this.#copy(source, signal, () => names);
+      const outdated = wasListed ? changed : (await this.#changedSincePosition(source, signal))?.union(changed);
+      if (outdated === undefined) await this.#list(source, signal);
+      for (const names of pagesOf([...(outdated ?? [])])) await this.#copy(source, signal, () => names);
+      const [stored, statePosition] = [this.#table.state.statePosition, this.#positionAt(source, reached)];
+      if (statePosition !== undefined && (stored === undefined || stored.anchor?.id !== statePosition.anchor?.id))
+        await this.#table.write({ statePosition });
     } catch (error) {
       this.#changed = changed.union(this.#changed);
       this.#isListed &&= wasListed;
@@ -114,6 +133,45 @@ export class StateFeed implements Feed {
     return isHistory && record.type === 'note' ? record.name : key;
   }
 
+  /** Undefined if the table has to be built again. */
+  async #changedSincePosition(source: KeptTable, signal: AbortSignal): Promise<Set<string> | undefined> {
+    const { topic, mirror } = source.all.store;
+    const from = this.#table.state.statePosition;
+    if (from?.form !== this.#formOf(source) || mirror.position === null) return undefined;
+    const read: TopicRead = {
+      purpose: 'load',
+      from,
+      nowMs: this.#pipelines.services.seams.clock.now(),
+      isRetry: false,
+    };
+    const changed = new Set<string>();
+    let [found, hasLastCommit] = [NO_FINDINGS, from.unreadId === null];
+    for await (const chunk of topic.scanChanges({ offset: startOffsetOf(read), isTakeover: false }, signal)) {
+      found = findingsAfter(found, chunk);
+      if (reasonToRebuild(read, found) !== null) return undefined;
+      for (const { event } of chunk.events) {
+        hasLastCommit ||= event.id === from.unreadId;
+        const record = event.id === from.anchor?.id ? null : readStoreEvent(event);
+        const name = record && this.#nameOf(source, record);
+        if (name !== null) changed.add(name);
+      }
+    }
+    return reasonToRebuild(read, { ...found, isComplete: true, hasLastCommit }) === null ? changed : undefined;
+  }
+
+  /** Undefined for a handler with a view. That is code, which may show the same records differently after the next start. */
+  #positionAt(source: KeptTable, reached: StorePosition | null | undefined): StatePosition | undefined {
+    const [form, now] = [this.#formOf(source), source.all.store.mirror.position];
+    if (form === 'shown' || !reached || now === null) return undefined;
+    // The rows may be newer than the anchor, so the topic also has to keep the store's last record.
+    return { ...reached, form, unreadId: now.unreadId ?? now.anchor?.id ?? null };
+  }
+
+  #formOf({ all: { view } }: KeptTable): StateText['form'] {
+    if (this.#table.spec.kind === 'history') return 'window';
+    return view === undefined ? 'record' : view === KEPT_VIEW ? 'kept' : 'shown';
+  }
+
   async #list(source: KeptTable, signal: AbortSignal): Promise<void> {
     await this.#table.write({ clears: true });
     let after: string | null = null;
@@ -126,49 +184,43 @@ export class StateFeed implements Feed {
       );
       after = names[PAGE_NAMES - 1] ?? null;
     } while (after !== null);
-    await this.#table.write({ isBuilt: true });
   }
 
   /** @returns the names that it has copied */
   async #copy(source: KeptTable, signal: AbortSignal, namesIn: (records: KeyStore) => readonly string[]) {
     const read = (records: KeyStore) => {
       const names = namesIn(records);
-      const rowsOf = this.#table.spec.kind === 'history' ? this.#windowRows : this.#keyRows;
-      return { names, rows: names.flatMap((name) => rowsOf.call(this, source, records, name)) };
+      const form = this.#formOf(source);
+      const states = names.flatMap((name) =>
+        form === 'window' ? windowTexts(source, records, name) : keyTexts(source, records, name, form),
+      );
+      return { names, states, statePosition: this.#positionAt(source, this.#table.state.statePosition) };
     };
-    const { names, rows } = await raceAbort(source.all.query(read, 'local'), signal);
-    if (rows.length > 0) await this.#table.write({ rows });
+    const { names, ...change } = await raceAbort(source.all.query(read, 'local'), signal);
+    if (change.states.length > 0) await this.#table.write(change);
     return names;
   }
+}
 
-  #keyRows(source: KeptTable, records: KeyStore, stored: string): readonly Row[] {
-    if (!isOf(source, stored)) return [];
-    const isKept = source.outline !== null;
-    const partial = isKept && isPartialRecord(records.key(stored)?.text ?? null);
-    const key = isKept ? placeOfKey(stored).key : stored;
-    return [rowOfState(this.#table.spec, { key, value: source.all.stateIn(records, stored), partial })];
-  }
+function keyTexts(source: KeptTable, records: KeyStore, stored: string, form: StateText['form']): readonly StateText[] {
+  if (!isOf(source, stored)) return [];
+  const text = form === 'shown' ? JSON.stringify(source.all.stateIn(records, stored)) : records.key(stored)?.text;
+  return [{ key: form === 'kept' ? placeOfKey(stored).key : stored, form, text: text ?? null }];
+}
 
-  /** @param note  that of one window, or the one that replaces all entries of its key */
-  #windowRows(source: KeptTable, records: KeyStore, note: string): readonly Row[] {
-    const stored = keyInNoteName(note) ?? '';
-    if (!isOf(source, stored)) return [];
-    const { spec } = this.#table;
-    const { key } = placeOfKey(stored);
-    const entries = new StoredEntries(records, stored);
-    const rowOf = (window: string): Row => {
-      const [text, [start = '', end = '']] = [entries.text(window), window.split('/')];
-      return rowOfState(spec, {
-        key,
-        start,
-        end,
-        ...(text === null ? { value: undefined } : windowIn(JSON.parse(text))),
-      });
-    };
-    const { from } = keyNoteRange('e', stored);
-    if (note.startsWith(from)) return [rowOf(note.slice(note.indexOf('/', from.length) + 1))];
-    return [rowOfState(spec, { key, value: undefined }), ...entries.names({}).map(rowOf)];
-  }
+/** @param note  that of one window, or the one that replaces all entries of its key */
+function windowTexts(source: KeptTable, records: KeyStore, note: string): readonly StateText[] {
+  const stored = keyInNoteName(note) ?? '';
+  if (!isOf(source, stored)) return [];
+  const { key } = placeOfKey(stored);
+  const entries = new StoredEntries(records, stored);
+  const textOf = (window: string): StateText => {
+    const [start = '', end = ''] = window.split('/');
+    return { key, start, end, form: 'window', text: entries.text(window) };
+  };
+  const { from } = keyNoteRange('e', stored);
+  if (note.startsWith(from)) return [textOf(note.slice(note.indexOf('/', from.length) + 1))];
+  return [{ key, form: 'window', text: null }, ...entries.names({}).map(textOf)];
 }
 
 /** All tables of a stream share one store. */

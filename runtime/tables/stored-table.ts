@@ -11,6 +11,7 @@ import {
   ROWID_OF_PLACE,
 } from '../../core/events/tables/schema-sql.ts';
 import { type BuiltIn, builtInName, readsTopic, type TableSpec } from '../../core/events/tables/spec.ts';
+import type { StatePosition } from '../../core/events/tables/state-rows.ts';
 import type { TableStatus } from '../../core/events/tables/status.ts';
 import type { TopicPosition } from '../../core/events/tables/topic-position.ts';
 import { quoted } from '../../core/kit/sql/columns.ts';
@@ -23,6 +24,8 @@ export interface TableState {
   changes: number;
   /** Null for a table of state, and before a topic's first read. */
   position: TopicPosition | null;
+  /** For a table of state that can continue after a restart. */
+  statePosition?: StatePosition | undefined;
   /** The fields that no row has ever had. */
   unfilled: string[];
   /**
@@ -106,20 +109,26 @@ export class StoredTable {
     const hasPlace = readsTopic(this.spec);
     const names = [...columns.map(({ name }) => quoted(name)), ...(hasPlace ? ['_rowid_'] : [])];
     const values = [...columns.map(() => '?'), ...(hasPlace ? [ROWID_OF_PLACE] : [])];
-    const insert = this.#prepared(`insert into ${this.#table} (${names.join(', ')}) values (${values.join(', ')})`);
-    const removeKey = this.#deleting(`${this.#column('key')} = ?`);
+    const isByKey = kind === 'latest' || kind === 'state';
+    const unlessTaken = isByKey ? `on conflict (${this.#column('key')}) do nothing` : '';
+    const insert = this.#prepared(`insert into ${this.#table} (${names}) values (${values}) ${unlessTaken}`);
+    const byKey = this.#deleting(`${this.#column('key')} = ?`);
+    const removeKey = (key: string | null): void => this.#count(-Number(byKey.run(key).changes));
     this.#computed ??= new ComputedColumns(this.spec);
     for (const row of rows) {
       const { key, cells, invalid, start, end = '', partition = 0, offset = 0 } = row;
       if (start !== undefined) this.#deleteWindow(key, start, end);
-      else if (kind !== 'all') this.#count(-Number(removeKey.run(key).changes));
-      else if (isCompacted) this.#noteWitnesses(row);
+      else if (cells === null) removeKey(key);
+      else if (kind === 'all' && isCompacted) this.#noteWitnesses(row);
       if (cells === null) continue;
       this.#computed.fill(cells, invalid);
       if (invalid.length > 0) cells[cells.length - 1] = invalid.join(', ');
       if (this.state.unfilled.length > 0) this.#noteFilled(row);
-      if (hasPlace) insert.run(...cells, partition, offset);
-      else insert.run(...cells);
+      if (hasPlace) cells.push(partition, offset);
+      if (insert.run(...cells).changes === 0n) {
+        removeKey(key);
+        insert.run(...cells);
+      }
       this.#count(1);
     }
   }

@@ -88,9 +88,9 @@ export class TopicFeed implements Feed {
     if (position === null || !canContinue(position, facts) || (await this.#hasLostWitness(round)))
       await this.#rebuild(facts);
     await this.#followErases(round);
+    await this.#table.expect(this.status().lag);
     await this.#readToEnd(round, facts);
     if (isThorough || facts.hasRetention) await this.#followRetention(round, facts);
-    if (!this.#table.state.isBuilt) await this.#table.write({ isBuilt: true });
     this.#isFresh = false;
   }
 
@@ -285,7 +285,7 @@ async function* batchesIn({ bounds, ask }: Round, { partition, from: first, end 
     const next = Math.min(reached, end);
     if (next <= from) return;
     // A message would copy all of the buffer that these bytes are a part of.
-    const batches = { bytes: Buffer.from(new Uint8Array(bytes).buffer), aborted, partition, from, end: next };
+    const batches = { bytes: new Uint8Array(bytes), aborted, partition, from, end: next };
     yield { batches, next, isGapless: hasAllOffsets(bytes, { from, next }) };
     from = next;
   }

@@ -10,6 +10,7 @@ import { KeySelection, type SelectedKeys } from '../../core/events/envelope/key-
 import { type Row, rowOfEvent } from '../../core/events/tables/rows.ts';
 import { shapeOf } from '../../core/events/tables/schema-sql.ts';
 import type { TableSpec } from '../../core/events/tables/spec.ts';
+import { rowOfState, type StatePosition, type StateText } from '../../core/events/tables/state-rows.ts';
 import type { TopicPosition } from '../../core/events/tables/topic-position.ts';
 import type { StoredBatches } from '../../core/hooks/merge-access.ts';
 import { erasedKeyCheck, type StoredErases } from '../events/shared/erased-events.ts';
@@ -28,8 +29,12 @@ export interface TableChange {
   /** Begins a build. */
   readonly clears?: boolean;
   readonly rows?: readonly Row[];
-  /** Only their events from `from` and before `end` count. */
-  readonly batches?: Pick<StoredBatches, 'bytes' | 'aborted'> & Record<'partition' | 'from' | 'end', number>;
+  readonly states?: readonly StateText[];
+  /** Only their events from `from` and before `end` count. The writer takes the whole buffer of the bytes, and frees it. */
+  readonly batches?: Pick<StoredBatches, 'aborted'> & { readonly bytes: Uint8Array<ArrayBuffer> } & Record<
+      'partition' | 'from' | 'end',
+      number
+    >;
   readonly isCompacted?: boolean;
   /** Removes the rows from before these offsets. */
   readonly starts?: readonly number[];
@@ -37,7 +42,9 @@ export interface TableChange {
   readonly erases?: StoredErases;
   readonly erasedKeys?: SelectedKeys & { readonly ends: readonly number[] };
   readonly position?: TopicPosition;
-  readonly isBuilt?: true;
+  readonly statePosition?: StatePosition | undefined;
+  /** Only a table that is built has its indexes and summaries. */
+  readonly isBuilt?: boolean;
 }
 
 export class TableWriter {
@@ -71,19 +78,26 @@ export class TableWriter {
   }
 
   write(name: string, change: TableChange): TableState {
-    return this.#transaction(() => {
+    const { rows, states, batches } = change;
+    const write = (): TableState => {
       const table = this.#tables.get(name);
       if (table === undefined) throw new RangeError(`there is no table ${name}`);
       if (change.clears) table.clear();
-      if (change.rows) table.put(change.rows, change);
-      if (change.batches) table.put(rowsIn(table.spec, change.batches), change);
+      if (rows) table.put(rows, change);
+      if (states) table.put(states.map((state) => rowOfState(table.spec, state)));
+      if (batches) table.put(rowsIn(table.spec, batches), change);
       if (change.starts) table.removeBefore(change.starts);
       this.#erase(table, change);
       table.state.position = change.position ?? table.state.position;
-      table.state.isBuilt ||= change.isBuilt === true;
+      table.state.statePosition = change.statePosition ?? table.state.statePosition;
+      table.state.isBuilt = change.isBuilt ?? table.state.isBuilt;
       table.save();
       return table.state;
-    });
+    };
+    const state = this.#transaction(write, (rows ?? states ?? batches) ? 'memory' : 'file');
+    // V8 would let some 60 MiB of such buffers pile up.
+    batches?.bytes.buffer.transfer(0);
+    return state;
   }
 
   /** The number of the last erase that still needs a purge, even from an earlier process. 0 if no purge is due. */
@@ -93,7 +107,7 @@ export class TableWriter {
 
   /** Writes the file anew. Even with `secure_delete`, a page may keep old copies of the cells that have moved. Then call `truncateLog`. */
   purge(): void {
-    this.#database.exec('vacuum');
+    this.#database.exec('pragma temp_store = file; vacuum');
   }
 
   /** @returns false if a statement still reads an older state of the file */
@@ -133,11 +147,15 @@ export class TableWriter {
     this.#tables.delete(table.spec.name);
   }
 
-  #transaction<Result>(act: () => Result): Result {
+  /**
+   * @param scratch  where SQLite keeps its temporary data. A row with a summary has a journal of its own, which in a file doubles its
+   *   cost. But sorting or deleting a whole table must not need memory
+   */
+  #transaction<Result>(act: () => Result, scratch: 'memory' | 'file' = 'file'): Result {
     const database = this.#database;
     let result: Result;
     try {
-      database.exec('begin immediate');
+      database.exec(`pragma temp_store = ${scratch}; begin immediate`);
       result = structuredClone(act());
       database.exec('commit');
     } catch (error) {

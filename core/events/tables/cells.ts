@@ -10,6 +10,8 @@ export type Fitted = Cell | typeof UNFIT;
 const WHOLE = /^[-+]?\d{1,19}(?=(\.0*)?$)/;
 const DECIMAL = /^[-+]?(\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?$/i;
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)[t ]([01]\d|2[0-3]):\d\d:\d\d(\.\d+)?(z|[-+]\d\d:\d\d)$/i;
+/** A time that is its own cell, on a day that each month has. */
+const AS_STORED = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d\.\d{3}Z$/;
 /** The years 0 to 9999. */
 const [OLDEST_MS, NEWEST_MS] = [-62_167_219_200_000, 253_402_300_799_999];
 const BOOLEANS = new Map<unknown, number>([
@@ -58,6 +60,7 @@ function realOf(value: unknown): Fitted {
 }
 
 function timeOf(value: unknown): Fitted {
+  if (typeof value === 'string' && AS_STORED.test(value)) return value;
   const timeMs = msOf(value);
   return typeof timeMs === 'number' && timeMs >= OLDEST_MS && timeMs <= NEWEST_MS ? isoTime(timeMs) : UNFIT;
 }

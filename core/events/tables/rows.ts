@@ -1,4 +1,4 @@
-/** Turns an event or a key's state into a row of a table. The writer adds the columns with `as`, and fills `invalid`. */
+/** Turns an event into a row of a table. The writer adds the columns with `as`, and fills `invalid`. */
 
 import { isoTime } from '../../kit/iso-time.ts';
 import type { Cell } from '../../kit/sql/columns.ts';
@@ -48,19 +48,13 @@ export function dataIn({ event }: StoredEvent): unknown {
   return event.data ?? (event.data_base64 === undefined ? null : UNREADABLE);
 }
 
-interface KeptRow extends Pick<Row, 'key' | 'start' | 'end'> {
-  /** Undefined deletes the row. */
-  readonly value: unknown;
-  readonly partial?: boolean;
-}
-
-export function rowOfState(spec: TableSpec, { value, partial = false, ...place }: KeptRow): Row {
-  const invalid: string[] = [];
-  const cells = value === undefined ? null : cellsOf(spec, value, { ...place, partial: Number(partial) }, invalid);
-  return { ...place, cells, invalid };
-}
-
-function cellsOf(spec: TableSpec, value: unknown, builtIns: Partial<Record<BuiltIn, Cell>>, invalid: string[]): Cell[] {
+/** @param invalid  gets the columns whose values do not fit */
+export function cellsOf(
+  spec: TableSpec,
+  value: unknown,
+  builtIns: Partial<Record<BuiltIn, Cell>>,
+  invalid: string[],
+): Cell[] {
   return spec.columns.map(({ name, type, path, builtIn }) => {
     if (path === undefined) return builtIn === undefined ? null : (builtIns[builtIn] ?? null);
     const cell = value === UNREADABLE ? UNFIT : cellOf(type, path.reduce(fieldOf, value));

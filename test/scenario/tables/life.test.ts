@@ -52,6 +52,53 @@ t('a restart, a new index and a new summary read only new events, and a new colu
   await assert.rejects(() => app.query('select * from s'), /there is no table s/);
 });
 
+t('a table of state reads only what has changed since it was closed, unless a view shows it', async () => {
+  const create = () => ({ handle: ({ data }: { data?: unknown }) => ({ state: data ?? null }) });
+  const copy = defineHandler({ name: 'copy', topic: 'in', state: true, create });
+  const tables = [defineTable('t', { from: copy, columns: { n: 'integer' } })];
+  const run = async (options: Parameters<typeof apps.open>[0], values: Record<string, unknown>) => {
+    const app = apps.open({ handlers: [copy], ...options });
+    await app.publish('in', keyed(values));
+    await app.catchUp('copy');
+    const rows = await cells(app, 'select key, n from t order by 1');
+    await app.stop();
+    return String(rows);
+  };
+  await run({ tables }, { a: { n: 1 }, b: { n: 2 }, c: { n: 3 } });
+  await run({ tables }, { d: { n: 4 } });
+  // With this file, the table has missed the next run.
+  const older = readFileSync(apps.file());
+  await run({ tables }, { b: { n: 20 }, c: null });
+  writeFileSync(apps.file(), older);
+  markRows();
+  assert.is(await run({ tables }, { e: { n: 5 } }), 'a,-1,b,20,d,4,e,5');
+  const view = { show: (state: unknown) => state, store: (state: unknown) => ({ state }) };
+  const handlers = [defineHandler({ name: 'copy', topic: 'in', state: true, view, create })];
+  for (const n of [6, 7]) {
+    markRows();
+    assert.is(await run({ tables, handlers }, { e: { n } }), `a,1,b,20,d,4,e,${n}`);
+  }
+});
+
+t('a flood goes in without the indexes, and they are back for a query, or once it is over', async () => {
+  const app = withTable({ ...LATEST, indexes: [['n']], summaries: { s: { sum: ['n'] } } });
+  const untilStatus = (state: string, rows: number) =>
+    eventually(async () => (await app.status()).tables?.some((one) => one.state === state && one.rows === rows));
+  await untilStatus('ready', 0);
+  await app.publish(
+    't',
+    many(10_000, (n) => ({ n })),
+  );
+  await untilStatus('building', 10_000);
+  await untilStatus('ready', 10_000);
+  await app.publish(
+    't',
+    many(20_000, () => ({ n: 2 })),
+  );
+  await untilStatus('building', 20_000);
+  assert.equal(await cells(app, 'select count, n from s'), [[20_000, 40_000]]);
+});
+
 const DAMAGES: Readonly<Record<string, (file: string) => void>> = {
   missing: (file) => rmSync(file),
   'no database': (file) => writeFileSync(file, 'x'.repeat(5000)),

@@ -178,6 +178,11 @@ export class StateMirror {
     return this.#store.unsavedBytes;
   }
 
+  /** The store has all records up to it. Null unless it follows a topic that has offsets. */
+  get position(): StorePosition | null {
+    return this.#status === 'ready' && this.#options.topic?.hasOffsets === true ? this.#position : null;
+  }
+
   get counts(): RecordCounts {
     return this.#records.counts;
   }
