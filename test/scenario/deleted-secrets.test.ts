@@ -1,4 +1,4 @@
-/** No request of the page's API shows what a deleted znode has held, however it was deleted, and a start removes its copy. */
+/** No request of the page's API shows what a deleted znode has held, however it was deleted, and the app removes its copy. */
 
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { recordPathOf } from '../../runtime/events/shared/values/kept-texts.ts';
@@ -71,29 +71,38 @@ for (const [who, remove] of Object.entries(DELETIONS)) {
   });
 }
 
-t('a start removes the copies that a plain client has left behind, and no others', async () => {
+t('the copies that a plain client leaves behind are removed, at once or at the next start, and no others', async () => {
   const folder = makeTemporaryDirectory('secrets');
   const ensemble = { replicas: 1, clientPort: 0, dataDir: folder.path };
-  const open = () => start({ config: { ensemble, pipelines: [{ name: 'notes', topic: 'notes' }] }, log() {} });
-  const paths = ['/deleted', '/created-again', '/kept'];
+  const open = (pipelines = [{ name: 'notes', topic: 'notes' }]) =>
+    start({ config: { ensemble, pipelines }, log() {} });
+  const paths = ['/deleted', '/created-again', '/while-away', '/after-a-start', '/kept'];
   let own = await open();
-  const copied = async () => {
+  const untilCopied = (wanted: readonly string[]) => {
     const client = own.client();
-    const found = await Promise.all(paths.map((path) => client.exists(recordPathOf(path))));
-    return paths.filter((_, at) => found[at] !== null);
+    return eventually(async () => {
+      const found = await Promise.all(paths.map((path) => client.exists(recordPathOf(path))));
+      return String(paths.filter((_, at) => found[at] !== null)) === String(wanted);
+    });
   };
   try {
     for (const path of paths) for (const value of ['hunter1', 'hunter2']) await own.set(path, JSON.stringify(value));
+    await untilCopied(paths);
     const plain = own.client();
     await plain.delete('/deleted');
     await plain.delete('/created-again');
     await plain.create('/created-again', '"public"');
-    assert.equal(await copied(), paths);
+    await untilCopied(paths.slice(2));
     await own.close();
 
+    // A plain ensemble leaves these znodes alone.
+    own = await open([]);
+    await own.client().delete('/while-away');
+    await own.close();
     own = await open();
-    await eventually(async () => (await copied()).length < 2);
-    assert.equal(await copied(), ['/kept']);
+    await untilCopied(paths.slice(3));
+    await own.client().delete('/after-a-start');
+    await untilCopied(['/kept']);
   } finally {
     await own.close();
     folder.remove();

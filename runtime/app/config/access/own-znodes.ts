@@ -89,10 +89,13 @@ export class OwnZnodes {
     });
   }
 
-  /** Call it after `claim`. It reads each record, so a start does not wait for it. */
+  /** Call it after `claim`. It continues until the close. */
   forgetDeletedValues(): void {
     const { log, signal } = this.#options;
-    this.#patiently(removeLeftRecords).catch((error: unknown) => {
+    const follow = async (): Promise<void> => {
+      while (!signal.aborted) await this.#patiently(removeLeftRecords);
+    };
+    follow().catch((error: unknown) => {
       if (!signal.aborted) log('warn', `${RECORDS_PATH} may keep the values of deleted znodes: ${messageOf(error)}`);
     });
   }
