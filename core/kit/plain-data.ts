@@ -134,6 +134,19 @@ const PRIVATE_USES = [
   /\.get\(this\)|private_?(?:field_?)?[gs]et\d?\)?\(this\b/i,
 ];
 
+/** A minifier has renamed that helper: `a(this,k)`, `k.set(this,…)` or `a(k,this)`. Only a private method is followed by `.call`. */
+const MINIFIED_USE =
+  /(?<![\w$.])(?:(?<map>[\w$]+)\.set\(this,|(?<helper>[\w$]+)\((?:this,(?<after>[\w$]{1,3})[,)]|(?<before>[\w$]{1,3}),this\)))(?![^()]*\)?\.call\()/g;
+
+/** One helper adds a private field to the instance, and another reads it. So two that get the same short name give it away. */
+function hasMinifiedFields(source: string): boolean {
+  const helpers = new Map<string | undefined, Set<string | undefined>>();
+  for (const { groups: { map, helper, after, before } = {} } of source.matchAll(MINIFIED_USE))
+    helpers.getOrInsert(map ?? after ?? before, new Set()).add(helper);
+  for (const parameter of /constructor\(([^)]*)/.exec(source)?.[1]?.split(/[^\w$]/) ?? []) helpers.delete(parameter);
+  return helpers.values().some(({ size }) => size > 1);
+}
+
 interface ClassFacts {
   readonly hasMembers: boolean;
   readonly hasPrivateFields: boolean;
@@ -149,7 +162,8 @@ function classFactsOf(prototype: object): ClassFacts {
     const source = String(prototype.constructor);
     return {
       hasMembers: base.hasMembers || Reflect.ownKeys(prototype).some((name) => name !== 'constructor'),
-      hasPrivateFields: base.hasPrivateFields || PRIVATE_USES.some((use) => use.test(source)),
+      hasPrivateFields:
+        base.hasPrivateFields || PRIVATE_USES.some((use) => use.test(source)) || hasMinifiedFields(source),
     };
   });
 }

@@ -51,6 +51,12 @@ class Compiled {
   }
 }
 
+/** Its helpers are as a minifier leaves them. The class is text, because a compiler would change its spelling. */
+function minified(members: string): object {
+  const helpers = 'const k=new WeakMap,a=(o,m,v)=>m.set(o,v),g=(o,m)=>m.get(o),b=(m,o)=>m.get(o),c=Object.assign,d=c';
+  return new Function(`${helpers};return new class{user="ada";${members}}`)();
+}
+
 class Rows extends Array<number> {}
 
 class Page extends Array<number> {
@@ -90,6 +96,8 @@ const FORMS: Makers = {
   URL: () => new URL('https://example.com/a?b=1'),
   'instance with fields': () => new Address(),
   'instance with a getter, a private method and a private static field': () => new Cart(),
+  'minified instance with a private method': () => minified('constructor(){a(this,k)}run(){g(this,k,c).call(this)}'),
+  'minified instance that copies fields': () => minified('constructor(e){c(this,e)}change(e){d(this,e)}'),
   'instance with toJSON': () => new Price(),
   'object with toJSON': () => ({ toJSON: () => ({ a: 1 }) }),
   'subclass of Array': () => Rows.from([1, 2]),
@@ -127,6 +135,10 @@ const LOST: Makers = {
   'instance with only private fields': () => new Money(),
   'instance with inherited private fields': () => new Payment(),
   'instance with a WeakMap': () => new Compiled(),
+  'instance that esbuild has minified': () => minified('constructor(){a(this,k,1)}reveal(){return g(this,k)}'),
+  'instance that tsc has compiled, minified': () =>
+    minified('constructor(){k.set(this,1)}reveal(){return g(this,k,"f")}'),
+  'instance that Babel has compiled, minified': () => minified('constructor(){a(this,k,1)}reveal(){return b(k,this)}'),
   'instance with a hidden field': () => Object.defineProperty(new Address(), 'zip', { value: 3000 }),
   'object that inherits fields': () => Object.assign(Object.create({ a: 1 }), { b: 2 }),
   'subclass of Array with private fields': () => Page.from([1]),
