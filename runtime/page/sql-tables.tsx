@@ -109,7 +109,7 @@ function Value({ cell }: { readonly cell: unknown }): JSX.Element {
 
 function State({ table: { state, progress } }: { readonly table: TableStatus }): JSX.Element {
   const share = progress?.total ? ` ${Math.floor((100 * progress.done) / progress.total)} %` : '';
-  const tones = { ready: 'good', building: 'busy', stopped: 'bad' } as const;
+  const tones = { unused: 'quiet', ready: 'good', building: 'busy', stopped: 'bad' } as const;
   return <Badge tone={tones[state]}>{state === 'building' ? state + share : state}</Badge>;
 }
 

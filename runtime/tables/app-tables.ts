@@ -20,6 +20,8 @@ const FOLDER = '@tables';
 
 interface AppTablesOptions extends Omit<TablesOptions, 'root'> {
   readonly storeDirectory: string | null;
+  /** Whether the tables are this process's own, so that it needs them only if it is asked. */
+  readonly isPrivate: boolean;
 }
 
 export class AppTables implements TableAccess {
@@ -32,9 +34,11 @@ export class AppTables implements TableAccess {
   #tables: SqlTables | null = null;
   /** That of tables which a reload has removed. */
   #removing: Promise<void> | undefined;
+  #isWanted: boolean;
   #isClosed = false;
 
-  constructor({ storeDirectory, ...options }: AppTablesOptions) {
+  constructor({ storeDirectory, isPrivate, ...options }: AppTablesOptions) {
+    this.#isWanted = !isPrivate;
     this.#options = { ...options, root: storeDirectory && join(storeDirectory, FOLDER) };
   }
 
@@ -51,6 +55,10 @@ export class AppTables implements TableAccess {
   /** Call it once the topics are open. */
   async open(pipelines: Pipelines): Promise<void> {
     this.#pipelines = pipelines;
+    // A file from the last run may have keys that were erased since.
+    const { root } = this.#options;
+    if (root !== null && existsSync(root))
+      this.#isWanted ||= (await import('./table-folders.ts')).hasUnusedFolder(root);
     await this.follow();
     // A process without pipelines may only be a script beside the app.
     if (this.#tables === null && pipelines.config.pipelines.length > 0) await this.#clearUnused();
@@ -69,7 +77,7 @@ export class AppTables implements TableAccess {
       this.#tables = null;
       await this.#removing;
     } else if (this.#tables !== null) this.#tables.follow();
-    else if (this.#code !== undefined) this.#tables = new this.#code.SqlTables(pipelines, this.#options);
+    else this.#openIfWanted();
   }
 
   async erase(request: TablesErase): Promise<void> {
@@ -97,12 +105,12 @@ export class AppTables implements TableAccess {
 
   /** See `SqlTables.sync`. Null without tables. */
   async sync(names?: readonly string[]): Promise<string | null> {
-    await this.#started.promise;
-    return (await this.#tables?.sync(names)) ?? null;
+    return (await (await this.#asked())?.sync(names)) ?? null;
   }
 
   status(): TablesStatus {
-    return this.#tables?.status() ?? {};
+    const declared = this.#pipelines?.config.tables;
+    return this.#tables?.status() ?? (declared && this.#code?.SqlTables.unused(declared)) ?? {};
   }
 
   /** See `SqlTables.measure`. */
@@ -111,9 +119,22 @@ export class AppTables implements TableAccess {
   }
 
   async #required({ sql }: SqlRequest): Promise<SqlTables> {
-    await this.#started.promise;
-    if (this.#tables !== null) return this.#tables;
+    const tables = await this.#asked();
+    if (tables !== null) return tables;
     throw this.#isClosed ? runtimeClosedError() : undeclared(/\bfrom\s+["`[]?(\w+)/i.exec(sql)?.[1] ?? 'orders', []);
+  }
+
+  async #asked(): Promise<SqlTables | null> {
+    await this.#started.promise;
+    this.#isWanted = true;
+    this.#openIfWanted();
+    return this.#tables;
+  }
+
+  #openIfWanted(): void {
+    const pipelines = this.#pipelines;
+    if (this.#isWanted && !this.#isClosed && pipelines?.config.tables !== undefined && this.#code !== undefined)
+      this.#tables ??= new this.#code.SqlTables(pipelines, this.#options);
   }
 
   async #clearUnused(): Promise<void> {

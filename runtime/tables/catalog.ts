@@ -1,7 +1,8 @@
 /** The table `_tables`, in which the writer keeps what it knows of each table. It changes in the same transaction as the rows. */
 
 import type { DatabaseSync } from 'node:sqlite';
-import { columnsOfSummary, type TableColumn, type TableSpec } from '../../core/events/tables/spec.ts';
+import { columnsOfSummary, sourceText, type TableColumn, type TableSpec } from '../../core/events/tables/spec.ts';
+import type { TableStatus } from '../../core/events/tables/status.ts';
 
 /** A file with another number is built again. Raise it when the same source and definition would give other rows. */
 export const FILE_FORMAT = 1;
@@ -26,6 +27,14 @@ export function readCatalog(database: DatabaseSync): readonly CatalogEntry[] {
   return stored.flatMap(({ spec, isBuilt }) =>
     entriesOf(JSON.parse(String(spec))).map((entry) => ({ ...entry, isBuilt: isBuilt === 1 })),
   );
+}
+
+/** What `status` says of a table that has no file. */
+export function unusedStatus(spec: TableSpec): TableStatus {
+  const [table, ...others] = entriesOf(spec);
+  const summaries = others.map(({ name, columns }) => ({ name, columns }));
+  const columns = table?.columns ?? [];
+  return { name: spec.name, from: sourceText(spec), state: 'unused', columns, summaries, rows: 0, bytes: 0, lag: 0 };
 }
 
 /** The table, and then its summaries. */

@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Observable } from 'rxjs';
 import type { Remark } from '../../core/events/notices/remarks.ts';
 import { type TableSettings, TOPIC_SCHEMA } from '../../core/events/tables/settings.ts';
-import { readsTopic, sourceText, specOf, type TableSpec } from '../../core/events/tables/spec.ts';
+import { readsTopic, specOf, type TableSpec } from '../../core/events/tables/spec.ts';
 import type { TableStatus, TablesStatus } from '../../core/events/tables/status.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
@@ -26,7 +26,7 @@ import type { SqlAnswer } from '../kit/sql/answers.ts';
 import { resultCodeOf } from '../kit/sql/sqlite-errors.ts';
 import type { TablesErase } from '../pipelines/lifecycle/table-access.ts';
 import type { Pipelines } from '../pipelines/pipelines.ts';
-import { entriesOf } from './catalog.ts';
+import { entriesOf, unusedStatus } from './catalog.ts';
 import { eraseRows, purge } from './erase.ts';
 import { Follower, TableRefusal } from './follower.ts';
 import { LiveQueries, type Query, type Result } from './live-queries.ts';
@@ -66,6 +66,11 @@ interface Opened {
 }
 
 export class SqlTables {
+  /** The status of tables that nobody has opened. */
+  static unused(tables: Readonly<Record<string, TableSettings>>): TablesStatus {
+    return { tables: Object.entries(tables).map(([name, settings]) => unusedStatus(specOf(name, settings))) };
+  }
+
   readonly statements = new Statements();
   readonly #pipelines: Pipelines;
   readonly #options: TablesOptions;
@@ -326,16 +331,12 @@ export class SqlTables {
     const follower = this.#opened?.followers.get(spec.name);
     const { isBuilt = false, rows = 0, invalid } = follower?.state ?? {};
     const problem = this.#openProblem ?? follower?.problem;
-    const entries = entriesOf(spec);
     return {
-      name: spec.name,
-      from: sourceText(spec),
+      ...unusedStatus(spec),
       ...(problem === undefined ? { state: isBuilt ? 'ready' : 'building' } : { state: 'stopped', problem }),
-      columns: entries[0]?.columns ?? [],
-      summaries: entries.slice(1).map(({ name, columns }) => ({ name, columns })),
       rows,
-      bytes: entries.reduce((sum, { name }) => sum + (this.#bytes.get(name) ?? 0), 0),
-      ...(follower?.feed.status() ?? { lag: 0 }),
+      bytes: entriesOf(spec).reduce((sum, { name }) => sum + (this.#bytes.get(name) ?? 0), 0),
+      ...follower?.feed.status(),
       ...(invalid && { invalid }),
     };
   }

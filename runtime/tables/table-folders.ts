@@ -39,10 +39,19 @@ export function takeFolder(root: string | null): TableFolder {
 
 /** Deletes the tables that no process has open. */
 export function clearUnusedFolders(root: string): void {
+  for (const folder of unusedFolders(root)) folder.clear();
+}
+
+export function hasUnusedFolder(root: string): boolean {
+  return unusedFolders(root).some(() => true);
+}
+
+/** Those with a file that no process has open. Each is taken until the next step. */
+function* unusedFolders(root: string): Generator<TableFolder> {
   for (const name of fs.existsSync(root) ? fs.readdirSync(root) : []) {
     const folder = fs.existsSync(join(root, name, FILE)) ? lock(join(root, name)) : null;
     try {
-      folder?.clear();
+      if (folder !== null) yield folder;
     } finally {
       folder?.release();
     }

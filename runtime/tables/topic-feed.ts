@@ -1,6 +1,6 @@
 /**
- * Feeds a table from a topic, without a consumer group. The log's batches go to the writer as bytes. Only a topic at a broker or with a
- * schema is decoded on this thread, where its client and its schema are.
+ * Feeds a table from a topic, without a consumer group. Its batches go to the writer as bytes. Only a topic with a schema, or one whose
+ * scan a plugin has wrapped, is decoded on this thread, where that code is.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -21,7 +21,7 @@ import {
 } from '../../core/events/tables/topic-position.ts';
 import type { TopicBounds } from '../../core/hooks/merge-access.ts';
 import type { StandardSchema } from '../../core/kit/standard-schema.ts';
-import { ERASED_EVENT } from '../events/shared/erased-events.ts';
+import { ERASED_EVENT, type StoredErases } from '../events/shared/erased-events.ts';
 import type { ScannedChunk } from '../events/shared/scanned-chunk.ts';
 import { jsonIn } from '../events/shared/znodes.ts';
 import { hasAllOffsets, readEvents } from '../events/stored-batches.ts';
@@ -72,6 +72,8 @@ export class TopicFeed implements Feed {
   #watched: { readonly topic: Topic; readonly partitions: number; readonly stop: () => void } | null = null;
   /** Whether this process has begun the build. The gaps that it meets then are older than its rows. */
   #isFresh = false;
+  /** The newest list of a broker's topic. */
+  #erases: StoredErases | null = null;
 
   constructor(table: FedTable, source: TopicSource) {
     this.#table = table;
@@ -158,14 +160,17 @@ export class TopicFeed implements Feed {
   }
 
   async #rebuild({ identity }: TopicFacts): Promise<void> {
-    this.#isFresh = true;
+    [this.#isFresh, this.#erases] = [true, null];
     await this.#table.write({ clears: true, position: firstPosition(identity) });
   }
 
-  /** A broker keeps erased records, and its scans skip them. So only the rows from before an erase have to go. */
+  /** A broker keeps erased records, and reads skip them. So only the rows from before an erase have to go. */
   async #followErases({ topic, signal, ask }: Round): Promise<void> {
-    const erases = topic.erased && (await ask(topic.erased.since(this.#position.erases, signal)));
-    if (erases) await this.#table.write({ erases, position: { ...this.#position, erases: erases.version } });
+    if (topic.erased === null) return;
+    const erases = (await ask(topic.erased.since(this.#erases?.version ?? null, signal))) ?? this.#erases;
+    this.#erases = erases;
+    if (erases !== null && erases.version !== this.#position.erases)
+      await this.#table.write({ erases, position: { ...this.#position, erases: erases.version } });
   }
 
   async #followRetention({ bounds, signal, ask }: Round, { ends }: TopicFacts): Promise<void> {
@@ -188,7 +193,7 @@ export class TopicFeed implements Feed {
       await scan.return?.();
       return value?.events[0]?.offset === offset;
     }
-    const batches = await ask(bounds.batchesAt(partition, offset, 1));
+    const batches = await ask(bounds.batchesAt(partition, offset, 1, signal));
     const first = readEvents(batches, { topic: topic.name, partition, from: offset, onProblem: () => {} }).next();
     return first.done !== true && first.value.offset === offset;
   }
@@ -214,8 +219,8 @@ export class TopicFeed implements Feed {
   async #readPartition(round: Round, read: Read, { isCompacted }: TopicFacts): Promise<'whole' | 'outdated'> {
     const { topic, bounds } = round;
     // A plugin that has wrapped the scan has to see the events.
-    const takesBytes = topic.propagator.scanUnread() !== null && topic.schema === null && !this.#source.schema;
-    const pieces = takesBytes && bounds.batchesAt ? batchesIn(round, read) : this.#rowsIn(round, read);
+    const takesBytes = topic.propagator.hasOwnScan() && topic.schema === null && !this.#source.schema;
+    const pieces = takesBytes && bounds.batchesAt ? batchesIn(round, read, this.#erases) : this.#rowsIn(round, read);
     for await (const { next, isGapless, ...change } of pieces) {
       if (isCompacted && !isGapless && !this.#isFresh) return 'outdated';
       // A build must not take the space that accepted events need.
@@ -279,13 +284,18 @@ export class TopicFeed implements Feed {
   }
 }
 
-async function* batchesIn({ bounds, ask }: Round, { partition, from: first, end }: Read): AsyncGenerator<Piece> {
+async function* batchesIn(
+  { bounds, signal, ask }: Round,
+  { partition, from: first, end }: Read,
+  erases: StoredErases | null,
+): AsyncGenerator<Piece> {
   for (let from = first; from < end && bounds.batchesAt !== undefined;) {
-    const { bytes, aborted, next: reached } = await ask(bounds.batchesAt(partition, from, READ_BYTES));
+    const { bytes, aborted, next: reached } = await ask(bounds.batchesAt(partition, from, READ_BYTES, signal));
     const next = Math.min(reached, end);
     if (next <= from) return;
+    const skipped = erases?.erases.some(({ ends }) => from < (ends[partition] ?? 0)) ? erases : null;
     // A message would copy all of the buffer that these bytes are a part of.
-    const batches = { bytes: new Uint8Array(bytes), aborted, partition, from, end: next };
+    const batches = { bytes: new Uint8Array(bytes), aborted, partition, from, end: next, skipped };
     yield { batches, next, isGapless: hasAllOffsets(bytes, { from, next }) };
     from = next;
   }

@@ -6,6 +6,7 @@
 
 import { statSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
+import { keyOf } from '../../core/events/envelope/envelope.ts';
 import { KeySelection, type SelectedKeys } from '../../core/events/envelope/key-selection.ts';
 import { type Row, rowOfEvent } from '../../core/events/tables/rows.ts';
 import { shapeOf } from '../../core/events/tables/schema-sql.ts';
@@ -13,7 +14,7 @@ import type { TableSpec } from '../../core/events/tables/spec.ts';
 import { rowOfState, type StatePosition, type StateText } from '../../core/events/tables/state-rows.ts';
 import type { TopicPosition } from '../../core/events/tables/topic-position.ts';
 import type { StoredBatches } from '../../core/hooks/merge-access.ts';
-import { erasedKeyCheck, type StoredErases } from '../events/shared/erased-events.ts';
+import { ERASED_EVENT, erasedKeyCheck, type StoredErases } from '../events/shared/erased-events.ts';
 import { readEvents } from '../events/stored-batches.ts';
 import { CREATE_CATALOG, FILE_FORMAT } from './catalog.ts';
 import { emptyState, StoredTable, type TableState } from './stored-table.ts';
@@ -24,17 +25,21 @@ const LOG_BYTES_MAX = 32 << 20;
 const READERS_WAIT_MS = 250;
 const SQLITE_NOTADB = 26;
 
+/** Only their events from `from` and before `end` count. */
+interface Batches extends Pick<StoredBatches, 'aborted'>, Readonly<Record<'partition' | 'from' | 'end', number>> {
+  /** The writer takes their whole buffer, and frees it. */
+  readonly bytes: Uint8Array<ArrayBuffer>;
+  /** The erases whose records a broker may still have among them. */
+  readonly skipped: StoredErases | null;
+}
+
 /** Its parts apply in this order. */
 export interface TableChange {
   /** Begins a build. */
   readonly clears?: boolean;
   readonly rows?: readonly Row[];
   readonly states?: readonly StateText[];
-  /** Only their events from `from` and before `end` count. The writer takes the whole buffer of the bytes, and frees it. */
-  readonly batches?: Pick<StoredBatches, 'aborted'> & { readonly bytes: Uint8Array<ArrayBuffer> } & Record<
-      'partition' | 'from' | 'end',
-      number
-    >;
+  readonly batches?: Batches;
   readonly isCompacted?: boolean;
   /** Removes the rows from before these offsets. */
   readonly starts?: readonly number[];
@@ -209,8 +214,9 @@ function namesOf({ name, summaries }: TableSpec): readonly string[] {
   return [name, ...summaries.map((summary) => summary.name)].map((one) => one.toLowerCase());
 }
 
-function* rowsIn(spec: TableSpec, batches: NonNullable<TableChange['batches']>): Generator<Row> {
-  const { bytes, aborted, partition, from, end } = batches;
+function* rowsIn(spec: TableSpec, batches: Batches): Generator<Row> {
+  const { bytes, aborted, partition, from, end, skipped } = batches;
+  const isErased = skipped && erasedKeyCheck(skipped);
   const onProblem = (text: string): never => {
     throw new Error(`topic ${spec.source}, partition ${partition} cannot be read: ${text}`);
   };
@@ -218,7 +224,9 @@ function* rowsIn(spec: TableSpec, batches: NonNullable<TableChange['batches']>):
   const logged = readEvents(read, { topic: spec.source, partition, from, onProblem });
   for (let next = logged.next(); next.done !== true && next.value.offset < end; next = logged.next()) {
     const { offset, timeMs } = next.value;
-    const row = rowOfEvent(spec, { offset, timeMs, event: next.value.event() }, partition);
+    const event = next.value.event();
+    if (event.type === ERASED_EVENT ? spec.kind === 'all' : isErased?.(keyOf(event), partition, offset)) continue;
+    const row = rowOfEvent(spec, { offset, timeMs, event }, partition);
     if (row !== null) yield row;
   }
 }

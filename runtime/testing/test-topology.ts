@@ -181,7 +181,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   eventLog.definitionsOf = (topic) => pipelines && definitionsMerging(topic, pipelines.declared);
   const apps = new TopologyApps({ znodes, znodeHost, seams });
   const parts = { clock, startMs, znodes, znodeHost, seams, record, faults, calls, reports, frameMs, eventLog, stop };
-  const tables = new AppTables({ storeDirectory: null, restoredFrom: undefined, keepsOthers: false });
+  const tables = new AppTables({ storeDirectory: null, restoredFrom: undefined, keepsOthers: false, isPrivate: false });
   let topology: TestTopology | undefined;
   try {
     pipelines = await startPipelines({

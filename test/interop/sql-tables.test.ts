@@ -47,6 +47,8 @@ for (const seed of seedsToPlay(1))
     }
 
     async function restart(name: Name, meanwhile?: (file: string) => unknown): Promise<void> {
+      // Only a process that has been asked has a file.
+      await apps.get(name)?.query('select 1 from items');
       await apps.get(name)?.stop();
       apps.delete(name);
       await meanwhile?.(join(folderOf(name), 'stores', '@tables', '0', 'tables.sqlite'));

@@ -8,8 +8,11 @@ export interface TableStatus {
   readonly name: string;
   /** Its topic, pipeline, kept table or history. */
   readonly from: string;
-  /** Queries wait while it is `building`, and fail while it is `stopped`. */
-  readonly state: 'building' | 'ready' | 'stopped';
+  /**
+   * Queries wait while it is `building`, and fail while it is `stopped`. With an external ensemble, it is `unused` until this process
+   * gets its first query.
+   */
+  readonly state: 'unused' | 'building' | 'ready' | 'stopped';
   /** Why it is stopped. It continues by itself once the cause is gone. */
   readonly problem?: string;
   readonly columns: readonly TableColumn[];

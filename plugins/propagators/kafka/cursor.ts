@@ -3,7 +3,7 @@
 import type { CloudEvent, ScannedEvents, TopicCursor } from 'threadkeeper/plugin';
 import { type KafkaCluster, kafkaCode } from './cluster.ts';
 import { isCopy } from './copy-format.ts';
-import { eventsIn, fetchBatches, offsetsAt, type ReadBatches } from './reading.ts';
+import { eventsIn, fetchBatches, fetchStored, offsetsAt, type ReadBatches } from './reading.ts';
 
 /** How long the broker holds a fetch: while an open transaction keeps the reader from the end, and while nothing new comes. */
 const REST_WAIT_MS = 50;
@@ -54,6 +54,17 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
       }
     },
   };
+}
+
+/** The next batches of a partition, as they are stored. */
+export function batchesFrom(
+  cluster: KafkaCluster,
+  { partition, from, bytesMax }: Record<'partition' | 'from' | 'bytesMax', number>,
+  signal: AbortSignal,
+) {
+  const fetch = (kept: ReadonlyMap<number, number>) =>
+    fetchStored(cluster, { partition, from: kept.get(partition) ?? from, bytesMax, maxWaitMs: 0 });
+  return cluster.withRetries(WHAT, () => fetchKept(cluster, new Map([[partition, from]]), fetch), { signal });
 }
 
 /** Retention may remove an offset just before its fetch, which would then fail for ever. So it continues with what is left. */

@@ -23,6 +23,7 @@ export const DECODED_BYTES_MAX = 8 << 20;
 const BATCH_PREFIX_BYTES = 12;
 const LENGTH_AT = 8;
 const ATTRIBUTES_AT = 21;
+const LAST_DELTA_AT = 23;
 const COUNT_AT = 57;
 const HEADER_BYTES = 61;
 const CODEC_BITS = 7;
@@ -91,19 +92,34 @@ function readPartition(input: Reader): FetchedPartition {
 /** The first batches of a partition. The last one may end early. @throws Error if the first one cannot be read */
 export function unpackBatches(packed: Buffer, reading: Reading): RecordsBatch[] {
   const batches: RecordsBatch[] = [];
-  for (let at = 0; reading.budget.bytes > 0 && at + HEADER_BYTES <= packed.length;) {
-    const next = at + BATCH_PREFIX_BYTES + packed.readInt32BE(at + LENGTH_AT);
-    // A broker may cut off the last batch.
-    if (next > packed.length) break;
+  for (const { at, next } of placesIn(packed)) {
+    if (reading.budget.bytes <= 0) break;
     try {
       batches.push(unpackBatch(packed.subarray(at, Math.max(at, next)), reading));
     } catch (error) {
       if (batches.length > 0) break;
       throw new Error(`the batch at offset ${packed.readBigInt64BE(at)} ${faultOf(error, reading)}`);
     }
-    at = next;
   }
   return batches;
+}
+
+/** @returns their bytes, and the offset after them */
+export function wholeBatches(packed: Buffer, from: number): { readonly bytes: Buffer; readonly next: number } {
+  const last = placesIn(packed).toArray().at(-1);
+  const next = last && Number(packed.readBigInt64BE(last.at)) + packed.readInt32BE(last.at + LAST_DELTA_AT) + 1;
+  return { bytes: packed.subarray(0, last?.next ?? 0), next: Math.max(from, next ?? 0) };
+}
+
+/** Where each batch begins and ends. A broker may cut off the last one, which is left out. */
+function* placesIn(packed: Buffer): Generator<{ readonly at: number; readonly next: number }> {
+  for (let at = 0; at + HEADER_BYTES <= packed.length;) {
+    const next = at + BATCH_PREFIX_BYTES + packed.readInt32BE(at + LENGTH_AT);
+    if (next > packed.length) return;
+    yield { at, next };
+    if (next < at + HEADER_BYTES) throw new Error(`the batch at offset ${packed.readBigInt64BE(at)} is too short`);
+    at = next;
+  }
 }
 
 function faultOf(error: unknown, { batchBytesMax }: Unpacking): string {

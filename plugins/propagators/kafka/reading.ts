@@ -16,6 +16,7 @@ import {
   recordBytes,
   type Unpacking,
   unpackBatches,
+  wholeBatches,
 } from './fetch-response.ts';
 import { READ_COMMITTED } from './link/joined-fetch.ts';
 
@@ -78,14 +79,33 @@ export async function fetchPacked(
   wanted: ReadonlyMap<number, number>,
   limits: FetchLimits,
 ): Promise<() => readonly ReadBatches[]> {
-  const { maxWaitMs, bytesMax } = limits;
+  const responses = await fetchResponses(cluster, layout, wanted, limits);
+  return () => responses.flatMap((response) => unpackResponse(response, wanted, limits));
+}
+
+/** As `fetchPartition`, but it unpacks nothing. */
+export async function fetchStored(cluster: KafkaCluster, { partition, from, ...limits }: PartitionFetch) {
+  const [answer] = (await fetchResponses(cluster, await cluster.layout(), new Map([[partition, from]]), limits)).flat();
+  if (answer !== undefined && answer.errorCode !== 0) throw new ProtocolError(answer.errorCode);
+  const aborted = (answer?.abortedTransactions ?? []).map(({ producerId, firstOffset }) => ({
+    producerId: Number(producerId),
+    firstOffset: Number(firstOffset),
+  }));
+  return { ...wholeBatches(answer?.packed ?? Buffer.alloc(0), from), aborted };
+}
+
+function fetchResponses(
+  cluster: KafkaCluster,
+  layout: TopicLayout,
+  wanted: ReadonlyMap<number, number>,
+  { maxWaitMs, bytesMax }: Pick<FetchLimits, 'maxWaitMs' | 'bytesMax'>,
+): Promise<readonly (readonly FetchedPartition[])[]> {
   const partitionBytesMax = Math.max(64 << 10, Math.floor(bytesMax / Math.max(1, wanted.size)));
   const fetches = Array.from(leadersOf(layout, wanted.keys()), ([leader, partitions]) => {
     const offsets = new Map(partitions.map((partition) => [partition, wanted.get(partition) ?? 0]));
     return cluster.fetch(leader, { topicId: layout.topicId, offsets, maxWaitMs, bytesMax, partitionBytesMax });
   });
-  const responses = await Promise.all(fetches);
-  return () => responses.flatMap((response) => unpackResponse(response, wanted, limits));
+  return Promise.all(fetches);
 }
 
 function unpackResponse(

@@ -21,7 +21,7 @@ import {
 import { isRefusal, KafkaCluster, KafkaRefusal, kafkaCode, type TopicLayout } from './cluster.ts';
 import { CommitCopies } from './commit-copies.ts';
 import { CopyTopics } from './copy-topics.ts';
-import { openCursor, scanFrom } from './cursor.ts';
+import { batchesFrom, openCursor, scanFrom } from './cursor.ts';
 import { DecidedScans } from './decided-scans.ts';
 import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
@@ -132,6 +132,7 @@ class KafkaTopic implements Propagator {
     },
     startOf: async (partition, signal) => (await this.#offsetsAt([partition], 'start', signal))[0] ?? 0,
     countFrom: (partition, first, signal) => this.#countFrom(partition, first, signal),
+    batchesAt: (partition, from, bytesMax, signal) => batchesFrom(this.#cluster, { partition, from, bytesMax }, signal),
     // The reader also looks by itself from time to time, and then meets the same error.
     watch: (listener, signal) => void this.#watch(listener, signal).catch(() => {}),
   };
@@ -327,6 +328,11 @@ class KafkaTopic implements Propagator {
     const fetch = (from: number, maxWaitMs: number) =>
       fetchPartition(this.#cluster, { partition, from, maxWaitMs, bytesMax });
     return scanFrom(this.#cluster, { partition, offset, fetch, signal });
+  }
+
+  /** A scan of a state topic also leaves out the copies of commits. */
+  hasOwnScan(given: Propagator): boolean {
+    return given.scanPartition === this.scanPartition && !this.#cluster.topic.endsWith('.state');
   }
 
   async writtenEnds(): Promise<ReadonlyMap<number, number>> {

@@ -128,7 +128,7 @@ export async function inspectConfig(options: LoadOptions): Promise<{
   const place = { origin: fileOrigin, directory, problems };
   const tables =
     sections.tables &&
-    (await import('./tables.ts')).completeTables(sections.tables, { ...flow, ensemble, schemas }, place);
+    (await (await import('./tables.ts')).completeTables(sections.tables, { ...flow, ensemble, schemas }, place));
   for (const section of LIVE_SECTIONS) {
     origins[section] = sections[section] === undefined ? 'default' : fileOrigin;
   }

@@ -1,12 +1,15 @@
 /** Completes and checks the section `tables`. What needs SQLite or a running topic is checked in runtime/tables. */
 
 import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { extname, resolve } from 'node:path';
+import { EMPTY_REGISTRY } from '../../../core/events/registry/registry-state.ts';
 import { type Columns, columnsIn } from '../../../core/events/tables/schema-columns.ts';
 import type { TableSettings } from '../../../core/events/tables/settings.ts';
 import { CHOOSE_ROWS, type Report, repeatedIn, specOf, type TableSpec } from '../../../core/events/tables/spec.ts';
 import { needsAllKeys } from '../../../core/events/tables/topic-position.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
+import { parseJsonConfig } from '../../../core/kit/json-text.ts';
+import { decodeText } from '../../../core/kit/saved-text.ts';
 import { splitTableName } from '../../../core/kit/table-names.ts';
 import type { Config } from '../../pipelines/base/config/pipeline-config.ts';
 import { retentionIn } from './topics.ts';
@@ -19,16 +22,17 @@ interface Place {
   readonly problems: ConfigProblem[];
 }
 
-export function completeTables(
+export async function completeTables(
   given: Readonly<Record<string, TableSettings>>,
   flow: Flow,
   { origin, directory, problems }: Place,
-): Pick<Config, 'tables'> {
-  const tables = Object.entries(given).map(([name, written]) => {
+): Promise<Pick<Config, 'tables'>> {
+  const tables: (readonly [string, TableSettings])[] = [];
+  for (const [name, written] of Object.entries(given)) {
     const report: Report = (key, expected, found) =>
       void problems.push({ origin, key: `tables.${name}.${key}`, expected, found });
-    const schema = written.rows === undefined ? undefined : flow.schemas[written.from ?? name]?.schema;
-    const columns = written.columns ?? columnsOfSchema(schema, directory);
+    const schema = written.rows === undefined ? undefined : flow.schemas[written.from ?? name];
+    const columns = written.columns ?? (await columnsOfSchema(schema, directory));
     if (columns === undefined)
       report(
         'columns',
@@ -38,19 +42,26 @@ export function completeTables(
     const settings = { ...written, columns: columns ?? {} };
     const spec = specOf(name, settings, report);
     if (written.rows !== undefined || written.from !== undefined) checkSource(spec, flow, report);
-    return [name, settings] as const;
-  });
+    tables.push([name, settings]);
+  }
   const twice = repeatedIn(tables.flatMap(([name, { summaries = {} }]) => [name, ...Object.keys(summaries)]));
   if (twice !== undefined)
     problems.push({ origin, key: 'tables', expected: 'a name of its own for each table and summary', found: twice });
   return tables.length === 0 ? {} : { tables: Object.fromEntries(tables) };
 }
 
-/** A file that cannot be read is the schema's own problem. */
-function columnsOfSchema(schema: unknown, directory: string): Columns | undefined {
-  if (typeof schema !== 'string') return columnsIn(schema);
+/** A file that cannot be read is the schema's own problem. A registry gives no columns: its schemas change while the table runs. */
+async function columnsOfSchema(
+  config: Flow['schemas'][string] | undefined,
+  directory: string,
+): Promise<Columns | undefined> {
+  if (typeof config?.schema !== 'string') return columnsIn(config?.schema);
   try {
-    return columnsIn(JSON.parse(readFileSync(resolve(directory, schema), 'utf8')));
+    const schema = decodeText(readFileSync(resolve(directory, config.schema)));
+    if (extname(config.schema).toLowerCase() !== '.proto') return columnsIn(parseJsonConfig(schema));
+    const { candidateOf } = await import('../../events/registry/schema-registry.ts');
+    const { parsed } = await candidateOf(EMPTY_REGISTRY, { schemaType: 'PROTOBUF', schema, references: [] });
+    return columnsIn(parsed.outlineOf?.(config.message ?? null));
   } catch {
     return undefined;
   }

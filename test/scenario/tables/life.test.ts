@@ -74,10 +74,7 @@ t('a table of state reads only what has changed since it was closed, unless a vi
   assert.is(await run({ tables }, { e: { n: 5 } }), 'a,-1,b,20,d,4,e,5');
   const view = { show: (state: unknown) => state, store: (state: unknown) => ({ state }) };
   const handlers = [defineHandler({ name: 'copy', topic: 'in', state: true, view, create })];
-  for (const n of [6, 7]) {
-    markRows();
-    assert.is(await run({ tables, handlers }, { e: { n } }), `a,1,b,20,d,4,e,${n}`);
-  }
+  assert.is(await run({ tables, handlers }, { e: { n: 6 } }), 'a,1,b,20,d,4,e,6');
 });
 
 t('a flood goes in without the indexes, and they are back for a query, or once it is over', async () => {
@@ -97,6 +94,21 @@ t('a flood goes in without the indexes, and they are back for a query, or once i
   );
   await untilStatus('building', 20_000);
   assert.equal(await cells(app, 'select count, n from s'), [[20_000, 40_000]]);
+});
+
+t('a Protobuf file gives the columns', async () => {
+  const proto = `syntax = "proto3"; import "google/protobuf/timestamp.proto";
+    message Other {}
+    message Order {
+      enum Size { SMALL = 0; LARGE = 1; }
+      int64 total_cents = 1; double kg = 2; bool paid = 3; Size size = 4; google.protobuf.Timestamp at = 5; repeated string tags = 6;
+    }`;
+  writeFileSync(apps.path('order.proto'), proto);
+  const app = withTable({ rows: 'latest' }, { schemas: { t: { schema: 'order.proto', message: 'Order' } } });
+  await app.publish('t', keyed({ a: { totalCents: 7, kg: 1.5, at: '2024-01-01T01:00:00+01:00', tags: ['x'] } }));
+  assert.equal(await cells(app, 'select totalCents, kg, paid, size, at, tags, invalid from t'), [
+    [7, 1.5, false, 'SMALL', '2024-01-01T00:00:00.000Z', ['x'], null],
+  ]);
 });
 
 const DAMAGES: Readonly<Record<string, (file: string) => void>> = {

@@ -1,6 +1,7 @@
 /** `query` and `query$` in each role of a process. */
 
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { firstValueFrom } from 'rxjs';
 import { connectRuntime } from 'threadkeeper/client';
 import { defineHandler, definePlugin, defineTable } from 'threadkeeper/plugin';
 import { moduleUrl } from '../../../runtime/kit/own-files.ts';
@@ -52,6 +53,21 @@ t("a guest's live query continues when it takes over, and when a worker takes ov
     await Promise.all([web.stop(), first.stop()]);
   }
   assert.is(await eventually(() => seen.end), 'complete');
+});
+
+t('a guest that has only tables takes over from a script that has none', async () => {
+  const ensemble = { dataDir: apps.path('data'), replicas: 1, clientPort: null };
+  const join = (more: object) => joinRuntime({ config: { ensemble, ...more }, log() {} });
+  const declared = { tables: { t: { rows: 'latest', columns } } };
+  const all = [await join({ topics: { t: {} } })];
+  try {
+    await all[0]?.publish('t', keyed({ a: { n: 1 } }));
+    all.push(await join(declared), await join(declared));
+    for (const one of all) assert.equal(await one.query(SUM), [{ n: 1 }]);
+    assert.equal(await Promise.all(all.map(({ role$ }) => firstValueFrom(role$))), ['guest', 'owner', 'guest']);
+  } finally {
+    for (const one of all.toReversed()) await one.stop();
+  }
 });
 
 t('a remote client asks, and learns why a live query has failed', async () => {
@@ -140,6 +156,11 @@ t('on Kafka, each process has the rows, a web process asks a worker for state, a
       await startApp('web-away'),
     ];
     await site.untilShared(a, 'copy', 2);
+    assert.equal(
+      (await a.status()).tables?.map(({ state }) => state),
+      ['unused', 'unused'],
+    );
+    assert.not.ok(readdirSync(site.path, { recursive: true }).join().includes('@tables'));
     const seen = watch(web.query$('select sum(n) n from kept'));
     await web.publish('t', keyed({ 'secret-key': { n: 1 }, x: { n: 2 }, y: { n: 4 } }));
     for (const app of [a, b, web, away]) assert.equal(await app.query(SUM), [{ n: 7 }]);
@@ -153,6 +174,26 @@ t('on Kafka, each process has the rows, a web process asks a worker for state, a
     await b.publish('t', keyed({ 'secret-key': { n: 10 } }));
     assert.equal(await web.query(SUM), [{ n: 16 }]);
     await seen.until([{ n: 16 }]);
+  } finally {
+    await site.close();
+  }
+});
+
+t('on Kafka, the command reads the tables of the process that it asks', async () => {
+  const site = await openKafkaSite(2);
+  try {
+    const app = await site.startApp('a', { handlers: [copy], tables });
+    await app.publish('t', keyed({ x: { n: 2 }, y: { n: 4 }, z: { n: 8 } }));
+    await app.publish('t', keyed({ z: null }));
+    await app.catchUp('copy');
+    const sql = `${SUM} union all select sum(n) from kept union all select count(*) from "t:topic"`;
+    mkdirSync(`${site.path}/a`, { recursive: true });
+    writeFileSync(`${site.path}/a/.threadkeeperrc.json`, JSON.stringify(site.optionsOf('a').config));
+    const { stdout, stderr } = await runThreadkeeper(['query', '--csv', sql], {
+      cwd: `${site.path}/a`,
+      nodeArgs: process.execArgv,
+    });
+    assert.equal(stdout.trim().split(/\s+/), ['n', '6', '6', '4'], stderr);
   } finally {
     await site.close();
   }

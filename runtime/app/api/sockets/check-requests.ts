@@ -9,6 +9,7 @@ import { znodeBytes } from '../requests/znode-requests.ts';
 
 export const CHECK_REQUESTS: AdminRequestGroup<Runtime> = {
   'join.claim': answered('change', {}, (_, { host }) => host.parts.role.claim(host.pipelines)),
+  'join.claimForTables': answered('change', {}, (_, { host }) => host.parts.role.claimForTables(host.pipelines)),
   'join.pipelines': answered('read', {}, (_, { host }) => host.pipelines.config.pipelines.map(({ name }) => name)),
   'join.code': answered('read', {}, async (_, { host }) =>
     (await import('./owners-code.ts')).describeCode(host.pipelines),

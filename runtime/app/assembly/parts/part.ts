@@ -7,6 +7,7 @@ import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import type { PipelinesHost } from '../../services/health/pipelines-host.ts';
 import type { Respond } from '../../services/processes/process-calls.ts';
+import type { Claimed } from './stand-in.ts';
 
 export interface Part {
   /** Runs once the earlier parts have started. */
@@ -43,7 +44,7 @@ export interface StartContext {
   /** Called once all pipelines are created and all ports are open, right before the first event. */
   readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
   /** Makes it a stand-in (stand-in.ts). Called when a guest with pipelines wants the data directory. */
-  readonly onClaim?: (() => void) | undefined;
+  readonly onClaim?: ((what: Claimed) => void) | undefined;
   /** Waits until the ensemble can be used. Default: no wait. */
   readonly whenReached?: (signal: AbortSignal) => Promise<void>;
   /** Called with what the plugins declare, before events flow. It may refuse the start. */

@@ -145,6 +145,7 @@ export class PipelinesPart implements Part {
       storeDirectory: storeDirectoryOf(config.ensemble),
       restoredFrom: restoreOf(config.ensemble)?.firstOffset,
       keepsOthers: role.hasWorkersData,
+      isPrivate: ensemble.here === null,
     });
     this.tables = tables;
     return await startPipelines({

@@ -55,8 +55,15 @@ export class RolePart implements Part {
   /** A guest with pipelines wants the data directory. */
   claim(own: Pipelines): ClaimResponse {
     if (own.config.pipelines.length > 0) return 'has-pipelines';
-    this.#onClaim?.();
+    this.#onClaim?.('pipelines');
     return this.isStandIn ? 'hands-over' : 'keeps';
+  }
+
+  /** A guest has only tables, which only the owner can serve. @returns whether this process gives way */
+  claimForTables(own: Pipelines): boolean {
+    const givesWay = this.isStandIn && own.config.pipelines.length === 0 && this.config.tables === undefined;
+    if (givesWay) this.#onClaim?.('tables');
+    return givesWay;
   }
 
   /** The pipelines that read a topic, here or in another process. Null before the start. */

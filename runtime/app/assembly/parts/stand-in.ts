@@ -1,6 +1,7 @@
 /**
  * A joined process without pipelines, such as a web server beside its worker, owns the data directory only as a stand-in. It stores
- * events, leaves the stored pipelines as they are, and hands the directory to the first guest that has pipelines.
+ * events, leaves the stored pipelines as they are, and hands the directory to the first guest that has pipelines. One without
+ * tables also hands it to a guest that has some.
  */
 
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
@@ -12,6 +13,9 @@ import type { LoadedConfig } from '../../config/load.ts';
 
 /** An owner's response to a guest with pipelines. It `keeps` the directory if it has not joined it, and so cannot be a guest. */
 export type ClaimResponse = 'has-pipelines' | 'hands-over' | 'keeps';
+
+/** What a guest has, and the owner lacks. */
+export type Claimed = 'pipelines' | 'tables';
 
 /** False also if other clients have closed our znodes to a plain ensemble. */
 export async function hasStoredPipelines(znodes: ZnodesWithChildren, log: Log, signal: AbortSignal): Promise<boolean> {

@@ -14,6 +14,7 @@ import { monotonicMs } from '../../../kit/clock.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { BehaviorSubject, Observable } from '../../../kit/rxjs.ts';
 import type { LastCalls } from '../../assembly/parts/runtime-parts.ts';
+import type { Claimed } from '../../assembly/parts/stand-in.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import type { ConfiguredPipelines } from '../../calls/coordination/coordinator.ts';
 import { withFormerAddress, withFormerName } from '../../calls/operations/former-names.ts';
@@ -65,7 +66,7 @@ export class JoinedRuntime extends RemoteRuntime {
     this.#succession = succession;
     this.role$ = this.#role.asObservable();
     this.consumers.ownerHooks = () => this.#runtime?.consumers.ownerHooks();
-    succession.onClaim = () => this.#handOver();
+    succession.onClaim = (what) => this.#handOver(what);
   }
 
   /**
@@ -237,10 +238,10 @@ export class JoinedRuntime extends RemoteRuntime {
     return this.#runtime?.stopAfter(this.#endSessions) ?? this.#endSessions();
   }
 
-  #handOver(): void {
+  #handOver(what: Claimed = 'pipelines'): void {
     const { log, dataDir, leaving } = this.#succession;
     if (this.owned === null || leaving.aborted) return;
-    log('info', `handing data directory ${dataDir} over to a process with pipelines`);
+    log('info', `handing data directory ${dataDir} over to a process with ${what}`);
     this.#succeeding = this.#stepDown(this.#succession.queueAgain())
       .catch((error: unknown) => log('error', `the handover has failed: ${messageOf(error)}`))
       .then(() => this.#succeed(null, monotonicMs() + HANDOVER_MS));

@@ -30,7 +30,7 @@ import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { limitMemory } from '../../../kit/thread-memory.ts';
 import { acceptGuests } from '../../api/sockets/owner-socket.ts';
 import type { OwnersCode } from '../../api/sockets/owners-code.ts';
-import type { ClaimResponse } from '../../assembly/parts/stand-in.ts';
+import type { Claimed, ClaimResponse } from '../../assembly/parts/stand-in.ts';
 import { type HttpLink, linkToOwner, RuntimeConnectionError } from '../../calls/link/http-link.ts';
 import type { PipelineNames } from '../../calls/operations/former-names.ts';
 import { useOfDirectories } from '../../data/directory/data-directories.ts';
@@ -97,8 +97,8 @@ export class Succession {
   start: Start;
   /** See standby.ts. */
   isStandby = false;
-  /** Called when this process owns the directory without pipelines, and a guest has some. Without it, the process keeps it. */
-  onClaim: (() => void) | undefined;
+  /** Called when this process owns the directory without pipelines or tables, and a guest has some. Without it, the process keeps it. */
+  onClaim: ((what: Claimed) => void) | undefined;
   readonly #folder: JoinFolder;
   /** False in memory and with an external ensemble: the process is then the owner of a temporary folder. */
   readonly #isShared: boolean;
@@ -311,6 +311,7 @@ export class Succession {
       this.#isAccepted = true;
       this.leaving.throwIfAborted();
       if (hasPipelines(this.start) && (await this.#claim(gone.signal, notBeforeMs))) return;
+      if (await this.#claimForTables(gone.signal, notBeforeMs)) return;
       if (!this.#hasJoined) onGuest();
       this.#hasJoined = true;
       await closed;
@@ -332,6 +333,22 @@ export class Succession {
       if (response === 'has-pipelines' && !this.#hasJoined) await this.#warnOfOtherCode(signal);
       if (response === 'hands-over') await this.#queue();
       return response === 'hands-over';
+    } catch (error) {
+      if (signal.aborted || error instanceof RuntimeConnectionError) return true;
+      throw error;
+    }
+  }
+
+  /** Like `#claim`, for a process that has only tables. */
+  async #claimForTables(signal: AbortSignal, notBeforeMs: number): Promise<boolean> {
+    if (!this.#isStandIn || this.#isShuttingDown || this.start.loaded.config.tables === undefined) return false;
+    try {
+      await pause(Math.max(0, notBeforeMs - monotonicMs()), null, { signal });
+      if (!(await this.link.call<boolean>('join.claimForTables', '{}', { signal }))) return false;
+      // The owner has just queued with the same rank, and the newer ticket wins.
+      this.#dropTicket();
+      await this.#queue();
+      return true;
     } catch (error) {
       if (signal.aborted || error instanceof RuntimeConnectionError) return true;
       throw error;

@@ -18,6 +18,8 @@ export interface ParsedSchema {
    * @throws Error if the schema has no such message
    */
   messageNamed?(name: string | null): unknown;
+  /** Protobuf only: a JSON Schema with the types of that message's fields. It has 64-bit integers as integers. */
+  outlineOf?(name: string | null): unknown;
   /**
    * Returns why this schema might not read data written with `writer`, or why that cannot be decided. Empty if it can.
    */

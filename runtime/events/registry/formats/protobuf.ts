@@ -69,6 +69,11 @@ class ProtobufSchema implements ParsedSchema {
     return type;
   }
 
+  outlineOf(name: string | null): unknown {
+    const fields = this.messageNamed(name).fieldsArray.map((field) => [field.jsonName, outlineOfField(field)]);
+    return { type: 'object', properties: Object.fromEntries(fields) };
+  }
+
   #decode(payload: Buffer, step: NestedAt): unknown {
     const messageAt = ([first = 0, ...inner]: readonly number[]) =>
       inner.reduce((type, index) => type && step(type, index), this.#messages[first]);
@@ -94,6 +99,14 @@ function nestedAt(parent: protobuf.Type, index: number): protobuf.Type | undefin
   if (found === undefined || mapOf(found) === undefined) return found;
   const [only, ...more] = messagesIn(parent.nestedArray);
   return more.length === 0 ? only : undefined;
+}
+
+function outlineOfField({ type, resolvedType, repeated, map }: protobuf.Field): unknown {
+  if (resolvedType?.fullName === '.google.protobuf.Timestamp' && !repeated && !map)
+    return { type: 'string', format: 'date-time' };
+  if (repeated || map || resolvedType instanceof protobuf.Type) return { type: 'object' };
+  if (resolvedType instanceof protobuf.Enum || type === 'string' || type === 'bytes') return { type: 'string' };
+  return { type: type === 'bool' ? 'boolean' : type === 'float' || type === 'double' ? 'number' : 'integer' };
 }
 
 function exactly(_: string, value: unknown): unknown {
