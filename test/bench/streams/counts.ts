@@ -2,11 +2,12 @@
 
 import { Session } from 'node:inspector/promises';
 import type { EventInit } from 'threadkeeper';
-import { dashboardOf, eventsOf } from '../../programs/dashboard.ts';
+import { dashboardOf } from '../../programs/dashboard.ts';
 import { Prng } from '../../simulation/prng.ts';
 import { importEntry } from '../jobs/ours.ts';
 import { publish, timeAt, workOff } from './backlogs.ts';
 import { PARTITIONS } from './contracts.ts';
+import { steadyHits } from './dashboards.ts';
 import { allocatedBytesOf } from './live.ts';
 
 export interface Count {
@@ -44,7 +45,7 @@ const STREAMS = {
   dashboard: (hits: number) => ({
     topic: 'hits',
     stream: dashboardOf(definePipeline),
-    events: eventsOf({ hits, sites: 1, everyMs: 20_000 }),
+    events: steadyHits({ hits, sites: 1, everyMs: 20_000 }),
   }),
   count: (bids: number) => ({
     topic: 'bids',

@@ -3,8 +3,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { App } from 'threadkeeper';
 import type { definePipeline } from 'threadkeeper/streams';
-import { dashboardOf, eventsOf } from '../../programs/dashboard.ts';
-import { microsOf, publish, type StartApp, workOff } from './backlogs.ts';
+import { dashboardOf, type Traffic } from '../../programs/dashboard.ts';
+import { Prng } from '../../simulation/prng.ts';
+import { microsOf, publish, type StartApp, timeAt, workOff } from './backlogs.ts';
 import { DASHBOARDS, type DashboardLoad, type Figures, microsTitleOf, PARTITIONS, type Task } from './contracts.ts';
 import { waitForTurn } from './turns.ts';
 
@@ -25,6 +26,17 @@ const LOADS: Record<DashboardLoad, Prepare> = {
   'live-2000': (app) => live(app, 2000),
 };
 
+/** A new visitor comes with every fourth hit, and stays for about two dozen hits of all visitors. */
+export function steadyHits({ hits, sites, everyMs }: Traffic) {
+  const dice = new Prng(1);
+  return Array.from({ length: hits }, (_, at) => {
+    const visitor = Math.floor(at / 4) + dice.below(6);
+    const [site, path] = [`site-${visitor % sites}`, `/articles/${dice.below(1 + dice.below(500))}`];
+    const data = { site, ip: `10.0.${visitor >> 8}.${visitor & 255}`, path, country: `C${visitor % 40}` };
+    return { type: 'hit', partitionkey: site, time: timeAt(at * everyMs), data };
+  });
+}
+
 export async function measureDashboard(
   load: DashboardLoad,
   define: typeof definePipeline,
@@ -42,9 +54,9 @@ export async function measureDashboard(
   return { [microsTitleOf(DASHBOARDS[load])]: micros.slice(Math.min(1, task.rounds)) };
 }
 
-async function backlog(app: App, { rounds }: Task, traffic: Parameters<typeof eventsOf>[0]): Promise<Round> {
+async function backlog(app: App, { rounds }: Task, traffic: Traffic): Promise<Round> {
   const { hits } = traffic;
-  const events = eventsOf({ ...traffic, hits: (rounds + 1) * hits });
+  const events = steadyHits({ ...traffic, hits: (rounds + 1) * hits });
   await app.pause('site');
   return async (round) => {
     await publish(app, 'hits', hits, (at) => events[round * hits + at] ?? { type: 'hit' });
@@ -53,7 +65,7 @@ async function backlog(app: App, { rounds }: Task, traffic: Parameters<typeof ev
 }
 
 async function backfill(app: App, { bids }: Task): Promise<Round> {
-  const events = eventsOf({ hits: bids / 20, sites: 1, everyMs: 20_000 });
+  const events = steadyHits({ hits: bids / 20, sites: 1, everyMs: 20_000 });
   await publish(app, 'hits', events.length, (at) => events[at] ?? { type: 'hit' });
   await app.catchUp('site');
   const fill = async (): Promise<void> => {
@@ -64,7 +76,7 @@ async function backfill(app: App, { bids }: Task): Promise<Round> {
 
 /** Each figure includes the `publish`. */
 async function live(app: App, perSecond: number): Promise<Round> {
-  const hits = eventsOf({ hits: WARM_UP_EVENTS, sites: 1, everyMs: 1000 });
+  const hits = steadyHits({ hits: WARM_UP_EVENTS, sites: 1, everyMs: 1000 });
   const tickMs = Math.max(TICK_MS_MIN, 1000 / perSecond);
   let sent = 0;
   const send = (length: number) => {
