@@ -59,7 +59,7 @@ export class InputGaps {
   /** Call it before the steps get an event. */
   async open(): Promise<void> {
     const { config, round, znodes, seams: time, signal } = this.#parts;
-    const path = `/threadkeeper/pipelines/${config.storedName}/starts`;
+    const path = `/threadkeeper/pipelines/${config.storedName}/input-gaps`;
     const read = (at: string) => retry(() => znodes.read(at), { time, signal });
     const stored = jsonIn((await read(path))?.data ?? null) as Starts | null | undefined;
     const topics = isMergedDefinition(config) ? inputsOf(config) : [config.topic];
