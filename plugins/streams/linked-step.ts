@@ -8,6 +8,7 @@
  */
 
 import { isError, type OperatorOutput, type UnavailableError } from 'threadkeeper/plugin';
+import type { Cell } from '../../core/events/operators/cells.ts';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
 import type { StepCounts } from '../../core/events/operators/step-counts.ts';
 import { OperatorError } from '../../core/hooks/operator-host.ts';
@@ -20,7 +21,7 @@ import { KEEPS_KEYS } from './keeping.ts';
 import { kindOf } from './kinds.ts';
 import { dropOf, isDeletion } from './leaving.ts';
 import { letterOf } from './letters.ts';
-import { lackIn, markedIfLacking, mixesValues, noteLack } from './partial.ts';
+import { LACK_ENTRY, lackIn, markedIfLacking, mixesValues, noteLack } from './partial.ts';
 import type { PlacedStep } from './placed-steps.ts';
 import type { Reason, Routes } from './routes.ts';
 import {
@@ -91,6 +92,7 @@ export class LinkedStep implements StepNode {
   readonly #atHand: AtHand;
   readonly #counts: StepCounts;
   readonly #canSkipQueue: boolean;
+  readonly #lack: Cell<number> | null;
   /** The input of the value at hand. */
   #side = 0;
   #hasRefused = false;
@@ -104,6 +106,7 @@ export class LinkedStep implements StepNode {
     this.hasState = stateAt >= 0;
     this.#atHand = atHand;
     this.#counts = atHand.counts;
+    this.#lack = this.hasState ? state.cell(LACK_ENTRY) : null;
     this.#canSkipQueue = step.pushDue !== undefined && isOnlyWay && upstream.length === 0;
   }
 
@@ -171,12 +174,17 @@ export class LinkedStep implements StepNode {
   next(own: Item): void {
     if (this.leavesFor !== null) return this.nextLast(own, this.leavesFor);
     const { consumers } = this;
-    const item = this.hasState ? this.#marked(own) : own;
+    const item = this.hasState && (this.#mayLack || this.state.round !== undefined) ? this.#marked(own) : own;
     this.#counts.onOut(this.node.at);
     for (let at = 0, last = consumers.length - 1; at <= last; at += 1) {
       const { to, side } = consumers[at] as (typeof consumers)[number];
       to.push(at === last || item.lent !== undefined ? item : withOwnValue(item), side);
     }
+  }
+
+  /** Whether `lackIn` gives a time. */
+  get #mayLack(): boolean {
+    return (this.#lack?.value ?? this.state.addedAtMs ?? this.state.outdatedMs) !== undefined;
   }
 
   /** The item as the later steps get it. After a backfill, the count in its id may repeat an earlier one. */
@@ -263,7 +271,7 @@ export class LinkedStep implements StepNode {
 
   result(result: Result | LazyResult): void {
     this.given += 1;
-    if (result.type === 'lazy') this.#runResult(lackIn(this.state) === undefined ? result : result.build());
+    if (result.type === 'lazy') this.#runResult(this.#mayLack ? result.build() : result);
     else if (result.canWait && this.#hasBacklog()) putWaiting(this.state, result.item);
     else this.#runResult(result);
   }
@@ -329,7 +337,7 @@ export class LinkedStep implements StepNode {
   #keepLazy(result: LazyResult): void {
     this.#counts.onOut(this.node.at);
     for (const { to } of this.consumers) {
-      invariant(to.step.pushLazy !== undefined, 'E726: only keep gets a lazy result');
+      if (to.step.pushLazy === undefined) throw new InvariantViolation('E726: only keep gets a lazy result', {});
       this.#counts.onIn(to.node.at);
       to.enter(0);
       try {

@@ -21,7 +21,9 @@ export class Run {
   /** By their positions in the graph. */
   readonly steps: readonly LinkedStep[];
   readonly stateful: readonly LinkedStep[];
-  /** Those of them whose time an earlier step may hold back. */
+  /** Those of them that may wait for the time. */
+  readonly #timed: readonly LinkedStep[];
+  /** Those whose time an earlier step may hold back. */
   readonly #held: readonly LinkedStep[];
 
   /** @param states  of the steps that have one @param table  for the others */
@@ -34,6 +36,7 @@ export class Run {
       for (const { at, side } of node.consumers) own.consumers.push({ to: this.stepAt(at), side });
       for (const { at, lagMs } of upstream) own.upstream.push({ from: this.stepAt(at), lagMs });
     }
+    this.#timed = this.stateful.filter(({ step }) => step.outlook !== undefined);
     this.#held = this.stateful.filter(({ upstream }) => upstream.length > 0);
   }
 
@@ -61,13 +64,12 @@ export class Run {
   /** Reads the outlook of each step whose state has changed. @returns no step has work before this time */
   look(): number {
     let firstMs = Infinity;
-    for (const linked of this.stateful) {
+    for (const linked of this.#timed) {
       const { step, state } = linked;
-      if (step.outlook === undefined) continue;
-      const { known } = state;
-      if (known.version !== (known.outlook?.isByNames === true ? state.nameVersion : state.version)) {
-        known.outlook = step.outlook(state);
-        known.version = known.outlook?.isByNames === true ? state.nameVersion : state.version;
+      const { known, counters } = state;
+      if (known.version !== (known.outlook?.isByNames === true ? counters.headChanges : counters.changes)) {
+        known.outlook = step.outlook?.(state) ?? null;
+        known.version = known.outlook?.isByNames === true ? counters.headChanges : counters.changes;
       }
       linked.dueMs = known.outlook?.dueMs ?? Infinity;
       linked.pendingMs = known.outlook?.pending.timeMs ?? Infinity;
@@ -113,9 +115,9 @@ export class Run {
 
   /** The last step that has work at this time, which no step before it holds up. */
   #lastDue(timeMs: number): LinkedStep | null {
-    this.setLimits();
-    for (let at = this.stateful.length - 1; at >= 0; at -= 1) {
-      const linked = this.stateful[at] as LinkedStep;
+    if (this.#held.length > 0) this.setLimits();
+    for (let at = this.#timed.length - 1; at >= 0; at -= 1) {
+      const linked = this.#timed[at] as LinkedStep;
       if (linked.dueMs <= timeMs && linked.dueMs <= linked.limitMs) return linked;
     }
     return null;
