@@ -9,7 +9,7 @@ import type { Node } from './graph.ts';
 import { eventOf } from './item.ts';
 import type { PlacedStep } from './placed-steps.ts';
 import { type Refusal, withLetters } from './refusals.ts';
-import type { Refused } from './step.ts';
+import type { Refused, StepNode } from './step.ts';
 
 /** The most outputs that fit into a transaction, and the most changes of the state. */
 const CHANGES_MAX = 4000;
@@ -23,6 +23,7 @@ export interface StreamParts {
   readonly steps: readonly PlacedStep[];
   readonly counts: StepCounts;
   readonly aroundResult: StepContext['aroundResult'];
+  readonly isErasedKey: StepContext['isErasedKey'];
 }
 
 export class AtHand {
@@ -30,6 +31,8 @@ export class AtHand {
   readonly discarded: Discarded;
   readonly counts: StepCounts;
   readonly aroundResult: StepContext['aroundResult'];
+  /** See `StepNode`. */
+  readonly isErased: StepNode['isErased'];
   /** See `Run.look`. */
   readonly firstDueMs: () => number;
   readonly #hasOneState: boolean;
@@ -55,6 +58,8 @@ export class AtHand {
     this.discarded = parts.discarded;
     this.counts = parts.counts;
     this.aroundResult = parts.aroundResult;
+    const { isErasedKey } = parts;
+    this.isErased = isErasedKey && ((key, { timeMs }) => isErasedKey(key, { timeMs, place: this.#storedPlace() }));
     this.firstDueMs = firstDueMs;
     this.#hasOneState = parts.steps.filter(({ stateAt }) => stateAt >= 0).length === 1;
   }
@@ -94,6 +99,12 @@ export class AtHand {
     if (discarded !== undefined) return;
     this.#refusals ??= new Map();
     this.#refusals.set(output, { node, side, item, isOfResult, isPartly });
+  }
+
+  /** Undefined unless the value on its way is that of an event in a topic. */
+  #storedPlace(): OperatorScope['place'] {
+    const { place } = this.scope;
+    return this.isInResult || place === undefined || place.offset < 0 ? undefined : place;
   }
 
   // Bounds

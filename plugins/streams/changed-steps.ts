@@ -1,5 +1,5 @@
 /**
- * Finds what a deploy outdates if it changes a step before a table (E797), and what lacks the events that retention has removed (E798).
+ * Finds what a deploy outdates if it changes a step before a table (E797), and what lacks the events that retention has removed (E970).
  *
  * The results that a changed step has made so far are not those of the new chain. So they count as partial wherever they are: in the
  * tables, in the state of later steps, and in the windows that are still open. A backfill is then due, as for an added table (E796).

@@ -62,6 +62,7 @@ export class LinkedStep implements StepNode {
   readonly step: Step;
   readonly state: StepState;
   readonly hasState: boolean;
+  readonly isErased: StepNode['isErased'];
   /** The steps that get its values, and at which of their inputs. */
   readonly consumers: { readonly to: LinkedStep; readonly side: number }[] = [];
   /** The steps with state before it, and how far it stays behind their earliest result. */
@@ -104,6 +105,7 @@ export class LinkedStep implements StepNode {
     this.step = step;
     this.state = state;
     this.hasState = stateAt >= 0;
+    this.isErased = atHand.isErased;
     this.#atHand = atHand;
     this.#counts = atHand.counts;
     this.#lack = this.hasState ? state.cell(LACK_ENTRY) : null;
@@ -162,10 +164,11 @@ export class LinkedStep implements StepNode {
     return true;
   }
 
-  /** The step's state cannot tell what such a value has missed. So if it may spoil a table, it is a dead letter. */
+  /** Most steps cannot tell what such a value has missed. So if it may spoil a table, it is a dead letter. */
   #onBehind(item: Item, side: number): void {
     const { isKeptLater, plan } = this.node;
-    if (!this.#hasRefused && isKeptLater && plan.orderedSides?.includes(side)) this.refusePartly(item);
+    if (this.#hasRefused || !isKeptLater || !plan.orderedSides?.includes(side)) return;
+    if (!this.step.missesNothing?.(item, this.state)) this.refusePartly(item);
   }
 
   // What the step calls

@@ -11,12 +11,11 @@ import {
   SOMEWHERE,
   sourceIn,
   spanAt,
-  withEdit,
   withEvent,
 } from '../../core/events/backfill/read-record.ts';
 import { eventTimeMs, newestMsIn } from '../../core/events/operators/event-clock.ts';
 import type { StateTable } from '../../core/events/operators/state-table.ts';
-import type { Cause } from '../../core/events/records/cause.ts';
+import { isEditOfEvent } from '../../core/events/results/event-edits.ts';
 import type { Graph } from './graph.ts';
 
 interface KnownSpan {
@@ -48,14 +47,13 @@ export class ReadNotes {
   }
 
   /** For a value that all steps get. */
-  note(cause: Cause, topic: string, timeMs: number, scope: OperatorScope): void {
+  note(topic: string, timeMs: number, scope: OperatorScope): void {
     const record = scope.state.get(READ_ENTRY) as ReadRecord;
     if (this.#isInLastSpan(record, topic, timeMs, scope)) return;
-    const place = placeOf(cause, topic, scope);
+    const place = placeOf(topic, scope);
     const source = sourceIn(record, place);
-    const isEdited = place.partition === NOWHERE;
     const span = source && spanAt(source, timeMs);
-    if (source !== undefined && span !== undefined && !isEdited) {
+    if (source !== undefined && span !== undefined) {
       const offset = Math.max(span[2], this.#completeOffsetOf(source));
       const { topicId } = scope.place ?? {};
       if (place.partition >= 0)
@@ -63,7 +61,7 @@ export class ReadNotes {
       if (place.offset >= offset) return;
     }
     const next = withEvent(record, { ...place, timeMs, steps: this.#reached.get(topic) ?? [] });
-    scope.state.put(READ_ENTRY, isEdited ? withEdit(next, String(cause.event.redriveof)) : next);
+    scope.state.put(READ_ENTRY, next);
   }
 
   /**
@@ -72,7 +70,13 @@ export class ReadNotes {
    */
   noteIfEdited(event: CloudEvent, timeMs: number | null, { state, nowMs }: OperatorScope): void {
     if (event.redriveedit === undefined) return;
-    const edit = { topicId: '', partition: NOWHERE, offset: 0, timeMs: timeMs ?? eventTimeMs(event, nowMs) };
+    // The stream remembers the edit of an event, and not that of a result (event-edits.ts).
+    const edit = {
+      topicId: '',
+      partition: isEditOfEvent(event) ? SOMEWHERE : NOWHERE,
+      offset: 0,
+      timeMs: timeMs ?? eventTimeMs(event, nowMs),
+    };
     for (const [topic, steps] of this.#reached)
       state.put(READ_ENTRY, withEvent(state.get(READ_ENTRY) as ReadRecord, { ...edit, topic, steps }));
   }
@@ -100,9 +104,8 @@ export class ReadNotes {
   }
 }
 
-function placeOf(cause: Cause, topic: string, { place, topic: delivered }: OperatorScope) {
+function placeOf(topic: string, { place, topic: delivered }: OperatorScope) {
   const { topicId = '', partition = 0, offset = -1 } = place ?? {};
-  if (offset < 0 && cause.event.redriveedit !== undefined) return { topic, topicId: '', partition: NOWHERE, offset: 0 };
   if (offset < 0 || delivered !== topic) return { topic, topicId: '', partition: SOMEWHERE, offset: 0 };
   // On Kafka, a subscription puts the cluster before the topic's id.
   return { topic, topicId: topicId.slice(topicId.lastIndexOf('/') + 1), partition, offset };

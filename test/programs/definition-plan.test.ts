@@ -34,6 +34,8 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
     await type('events', 'produce', 'hits', '--key', 'ada', '{"site":"blog"}');
     await eventually(async () => /^blog +1$/m.test(await type('events', 'state', 'site/all')));
     assert.match(await plan(), /:\n {2}nothing to do\n$/);
+    project.write({ 'site.mjs': `${definitionText('site', BEFORE)}\nconst price = 2;` });
+    assert.match(await plan(), /code of table site\/all has changed.*"threadkeeper events backfill site\/all"/);
     project.write({ 'site.mjs': definitionText('site', AFTER) });
     const lines = (await plan()).split('\n');
     assert.equal(lines.slice(1, 9), [
@@ -47,7 +49,7 @@ t('a plan names the steps and tables that a deploy adds, removes or changes', as
       '    changes table site/days',
     ]);
     assert.match(lines.join('\n'), /warning: pipeline site: table site\/now gets the past by a backfill/);
-    assert.match(lines.join('\n'), /step daily continues.*backfill" for a table after it, or else .*reprocess"/);
+    assert.match(lines.join('\n'), /table site\/days has changed, and is partial until a backfill/);
     assert.not.match(await plan('--json'), /pipelineSteps|operator|\.merged|holds it/);
     const withSecondScan = BEFORE.replace(/}$/, "hits.scan((n) => n + 2, 0).keep({ name: 'twice' }); }");
     project.write({ 'site.mjs': definitionText('site', withSecondScan) });

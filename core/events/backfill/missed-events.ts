@@ -1,4 +1,4 @@
-/** The events that retention has removed before a stream read them (E798). No backfill can count them, so their results stay partial. */
+/** The events that retention has removed before a stream read them (E970). No backfill can count them, so their results stay partial. */
 
 import { isTotal, type StepFacts, type StepGraph } from './branch.ts';
 

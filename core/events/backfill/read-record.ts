@@ -13,7 +13,7 @@ export const READ_ENTRY = '!read';
 
 /** The partition of events whose place is unknown, such as redriven ones. They count as gone once their topic has lost any event. */
 export const SOMEWHERE = -1;
-/** The partition of edited dead letters, which no topic has. */
+/** The partition of edited dead letters whose edit is stored nowhere. */
 export const NOWHERE = -2;
 
 const GRAINS_MS = [1000, 10_000, 60_000, 600_000, 3_600_000];
@@ -45,7 +45,7 @@ export interface ReadRecord {
   readonly sources: readonly ReadSource[];
   /** The state is older than the record, and has events up to this time from unknown places. Null if it has none. */
   readonly unknownUntilMs: number | null;
-  /** The `editHashOf` of the latest events that an edited dead letter has replaced. */
+  /** The `editHashOf` of the latest events that such an edit has replaced. */
   readonly edits: readonly string[];
 }
 
@@ -109,10 +109,6 @@ export function withEvent(record: ReadRecord, { offset, timeMs, steps: names, ..
 /** An id may have personal data, and an erase would not find it here. */
 export function editHashOf(id: string): string {
   return `${ringHash(id)}.${ringHash(`${id}/${id}`)}`;
-}
-
-export function withEdit(record: ReadRecord, id: string): ReadRecord {
-  return { ...record, edits: [...new Set([...record.edits, editHashOf(id)])].slice(-EDITS_MAX) };
 }
 
 /** For a state that has the events of both. Idempotent. */

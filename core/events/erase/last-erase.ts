@@ -1,4 +1,4 @@
-/** When an erase has last covered a definition. It names no key. A backfill that starts by itself must not bring such a key back (E796). */
+/** When an erase has last covered a stream without leaving digests of its keys. A backfill that starts by itself must not bring such a key back (E796). */
 
 import { propertiesOf } from '../../kit/properties.ts';
 

@@ -10,6 +10,9 @@ import type { CloudEvent } from '../envelope/envelope.ts';
 
 const ATTRIBUTE = 'setaside';
 
+/** The cause for a value of `lookup` that is older than a row without a time of its own. Only its user can say what it gets. */
+export const BEFORE_ROWS = 'before-rows';
+
 /** Where an event is in its topic. */
 export type EventPlace = Pick<DeadLetter, 'topic' | 'partition' | 'offset'>;
 

@@ -263,7 +263,7 @@ function lengthText(ms: number): string {
 }
 
 /** With some room, because the next events may be later still. There are few such values, because each may cost a line in the log. */
-function roundedUp(ms: number): number {
+export function roundedUp(ms: number): number {
   return ROUND_MS.find((one) => one > ms) ?? YEAR_MS * 2 ** Math.max(0, Math.floor(Math.log2(ms / YEAR_MS)) + 1);
 }
 

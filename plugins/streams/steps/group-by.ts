@@ -35,7 +35,6 @@ import {
   type StepNode,
   type StepScope,
   type StepSetup,
-  type StepState,
   type UserFunction,
   userFunction,
   validated,
@@ -122,7 +121,7 @@ class GroupedTable implements Step {
   }
 
   push(item: Item, node: StepNode): void {
-    const { state, nowMs } = node;
+    const { state } = node;
     if (item.key === '') return node.refuse(withoutKey(item, this.#discarded));
     if (this.#failsAsBytes(item, node)) return;
     this.#recordOptions(state);
@@ -131,7 +130,7 @@ class GroupedTable implements Step {
     const times = new GroupTimes(node, this.#rowsAheadMs);
     // A backlog gets no ticks. Each value forgets as much as it can add.
     forgetDue(node, times, 2);
-    const [erased, changed] = [takeBackErased(state), this.#replaceRow(item, state, nowMs)];
+    const [erased, changed] = [takeBackErased(state), this.#replaceRow(item, node)];
     for (const group of times.raise(timeMs, changed)) lookAgainTomorrow(node, group);
     this.#emit(node, new Set([...erased, ...changed]), times);
   }
@@ -167,24 +166,26 @@ class GroupedTable implements Step {
   }
 
   /** @returns the groups that it has touched, the old one first */
-  #replaceRow(item: Item, state: StepState, nowMs: number): readonly string[] {
+  #replaceRow(item: Item, node: StepNode): readonly string[] {
+    const { state, nowMs } = node;
     const { key, rankMs } = item;
     const before = rowOf(state, key);
     const isKnown = before !== undefined && (before.untilMs ?? Infinity) > nowMs;
     if (!wins(rankMs, isKnown ? before.rankMs : null)) return [];
     // The new row joins first, so a group that it stays in does not end in between.
     const after: Row =
-      item.value === null ? { rankMs, untilMs: Math.floor(nowMs) + DELETION_MS } : this.#joined(item, state);
+      item.value === null ? { rankMs, untilMs: Math.floor(nowMs) + DELETION_MS } : this.#joined(item, node);
     const hasLeft = before?.in !== undefined && removeMember(state, before.in.group, before.in.member);
     setRow(state, key, before, after);
     return [hasLeft ? before.in?.group : undefined, after.in?.group].filter((group) => group !== undefined);
   }
 
-  #joined(item: Item, state: StepState): Row {
+  #joined(item: Item, { state, isErased }: StepNode): Row {
     const { rankMs } = item;
     const given = this.#groupOf(item.value, contextOf(item)) ?? null;
     if (given === null) return { rankMs };
     const group = keyIn(given, 'the group');
+    if (isErased?.(group, item)) return { rankMs };
     const number = nextNumber(state);
     const member = addMember(state, group, this.#groups.shareOf(item, state, this.#oddities, number), number);
     return { rankMs, in: { group, member } };

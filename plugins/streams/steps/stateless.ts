@@ -72,7 +72,10 @@ export const keyBy = {
   keepsType: true,
   plan(given: unknown) {
     const keyOf = userFunction(given, 'its argument');
-    return stateless((item, node) => node.next(withKey(item, keyIn(keyOf(item.value, contextOf(item)), 'the key'))));
+    return stateless((item, node) => {
+      const key = keyIn(keyOf(item.value, contextOf(item)), 'the key');
+      if (!node.isErased?.(key, item)) node.next(withKey(item, key));
+    });
   },
 } satisfies StepKind;
 

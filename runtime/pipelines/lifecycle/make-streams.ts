@@ -1,7 +1,7 @@
 /** Connects a pipeline's operators, or the steps of its definition, to their inputs, threads and feeders, and to a topic's growth. */
 
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { definedSteps, isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { mixerOf } from '../../../core/events/plan/upstream.ts';
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
@@ -21,6 +21,7 @@ import type { Feeders } from '../streams/feeders/feeders.ts';
 import { PipelineHold } from '../streams/feeders/hold.ts';
 import { withOutputRules } from '../streams/feeders/merge-outputs.ts';
 import type { Merges } from '../streams/feeders/merges.ts';
+import { Corrections, contextWith } from '../streams/inputs/corrections.ts';
 import { feedSteps } from '../streams/inputs/feed-steps.ts';
 import { InputGaps } from '../streams/inputs/input-gaps.ts';
 import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
@@ -122,10 +123,17 @@ export async function makeStreamRunner(
   const statelessRuns = await noteRun(checked, intake.store, services);
   const gaps = await openGaps(checked, intake, services);
   const countsLate = services.rounds.countsLate(config.storedName);
-  const own = { ...context, mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };
+  // Only a reprocess reads events again.
+  const readsAgain = context.round !== undefined && definedSteps(config) !== null;
+  const corrections = readsAgain ? await new Corrections(config, services).read() : { erases: [], edits: [] };
+  const ofCorrections = contextWith(corrections, config.storedName);
+  const own = { ...context, ...ofCorrections, mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };
   const wanted =
     stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
-      ? (await import('../streams/threads/step-threads.ts')).threadsFor({ checked, intake, context: own }, services)
+      ? (await import('../streams/threads/step-threads.ts')).threadsFor(
+          { checked, intake, context: own, corrections },
+          services,
+        )
       : undefined;
   return await makeRunnerOn(wanted, services, (threads) =>
     makeOperatorRunner(

@@ -1,7 +1,7 @@
 /**
  * Lets long operations begin as overlaps.ts says, in the order of their calls. Each wait and each refusal names its cause.
  *
- *     claim ─▶ refused by an earlier claim? ─▶ wait ─▶ refused by what is under way now? ─▶ abort others ─▶ begun ─▶ release
+ *     claim ─▶ refused by an earlier claim? ─▶ wait ─▶ refused by what is under way now? ─▶ its own checks ─▶ abort others ─▶ begun ─▶ release
  *
  * A claim waits only for earlier ones, so no two wait for each other.
  */
@@ -83,27 +83,50 @@ export class PipelineLock {
     }
   }
 
+  /** For an operation that may refuse its input. Whatever gives way to it runs on until the task calls `begin`, which is idempotent. */
+  async runAfterChecks<Result>(
+    kind: Operation,
+    task: (begin: () => Promise<void>) => Promise<Result>,
+  ): Promise<Result> {
+    const { turn, endOthers, release } = this.#enter(kind, {});
+    try {
+      await turn;
+      return await task(endOthers);
+    } finally {
+      release();
+    }
+  }
+
   claim(kind: Operation, options: ClaimOptions = {}): Claim {
+    const { turn, endOthers, release } = this.#enter(kind, options);
+    return { begun: turn.then(endOthers), release };
+  }
+
+  #enter(kind: Operation, options: ClaimOptions) {
     const { promise: released, resolve: onReleased } = Promise.withResolvers<void>();
     const entry: Entry = { name: OPERATIONS[kind], ...options, kind, released, hasBegun: false };
     const earlier = [...this.#entries];
     const refusal = this.#refusalBy(earlier, entry);
-    if (refusal !== null) return { begun: Promise.reject(refusal), release: onReleased };
+    const endOthers = (): Promise<void> => this.#endOthers(entry, earlier);
+    if (refusal !== null) return { turn: Promise.reject(refusal), endOthers, release: onReleased };
     this.#entries.add(entry);
     const release = (): void => {
       this.#entries.delete(entry);
       onReleased();
     };
-    return { begun: this.#begin(entry, earlier), release };
+    return { turn: this.#untilTurn(entry, earlier), endOthers, release };
   }
 
-  async #begin(entry: Entry, earlier: readonly Entry[]): Promise<void> {
+  async #untilTurn(entry: Entry, earlier: readonly Entry[]): Promise<void> {
     const awaited = judged('wait', entry, earlier);
     const [first] = awaited;
     if (first !== undefined && first.name !== entry.name) this.#options.log(`${entry.name} waits for ${first.name}`);
     await Promise.all(awaited.map(({ released }) => released));
     this.check(entry.kind, entry.pipeline);
     entry.hasBegun = true;
+  }
+
+  async #endOthers(entry: Entry, earlier: readonly Entry[]): Promise<void> {
     const aborted = judged('abort', entry, earlier).filter((one) => this.#entries.has(one));
     for (const { abort } of aborted) abort?.(entry.name);
     await Promise.all(aborted.map(({ released }) => released));

@@ -181,13 +181,13 @@ t('a table that returns and has to wait marks its old values and windows, until 
   assert.equal([await marksOf(), await app.stateOf('p/last', 'k0')], [[{}, [undefined]], 2]);
 });
 
-t('it waits if it could bring back an erased key, but not if the erase has removed all its events', async () => {
+t('it brings back no erased key, also if the erase has left its events', async () => {
   const before = await feed(await site.deploy(defined(old)), at(1, 'a', 1), at(2, 'b', 2));
   await before.erase('b');
   const byValue: Build = (values) => values.keyBy((value) => (value === 1 ? 'b' : 'c')).keep({ name: 'by-value' });
   const app = await feed(await site.deploy(defined(old, sums, byValue)));
   assert.equal([await marked(app, 'sums'), await marked(app, 'by-value')], [{ a: 1 }, {}]);
-  assert.match(await findingsOf(app), /^lacks-past: p\/by-value .* bring back a key that you have erased/);
+  assert.is(await findingsOf(app), '');
 });
 
 t('it waits while its pipeline is paused, and covers an older table that its new step feeds', async () => {

@@ -174,7 +174,7 @@ t('a topic that was compacted once does not pass for a whole one', async () => {
   await assert.rejects(app.backfill('p'), /topic numbers is or was compacted/);
 });
 
-t('it does not undo an edited dead letter', async () => {
+t('it uses the edit of a dead letter, and so do a later table and a reprocess', async () => {
   const checked = (value: number) => (value < 0 ? assert.unreachable('negative') : value) as number;
   const definition = definePipeline('p', (from) => {
     const values = from(numbers).map(checked);
@@ -193,8 +193,21 @@ t('it does not undo an edited dead letter', async () => {
   await feed(app, 'numbers', at(11, 'a', 4), at(21, 'a', 0));
   factor = 10;
   const { warnings, failed } = await app.backfill('p');
-  assert.match(warnings.join(), /it leaves out p\/totals: .*edited event/);
-  assert.equal([await historyOf(app), await app.stateOf('p/totals', 'a'), failed], [[3, 40], 7, 0]);
+  assert.equal([await historyOf(app), await app.stateOf('p/totals', 'a'), failed, warnings], [[30, 40], 7, 0, []]);
+  await app.reprocess('p');
+  await app.catchUp('p');
+  assert.equal([await app.stateOf('p/totals', 'a'), await app.deadLetters('p')], [7, []]);
+  const withLater = definePipeline('p', (from) => {
+    const values = from(numbers).map(checked);
+    sums(values);
+    values.scan(add, 0).keep({ name: 'totals' });
+    values.scan(add, 0, { name: 'again' }).keep({ name: 'later' });
+  });
+  const later = await site.deploy(withLater, ONE);
+  await later.catchUp('p');
+  assert.equal([await later.stateOf('p/later', 'a'), await later.countStates('p/later', { by: 'partial' })], [7, {}]);
+  await later.erase('a', { topics: [] });
+  assert.is(String((await later.client().getData('/threadkeeper/pipelines/p/edits/0')).data), '[]');
 });
 
 t('it gives what the live stream would have given in the order of time, and so does countLate', async () => {

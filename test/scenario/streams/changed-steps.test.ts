@@ -105,12 +105,11 @@ t('it waits behind mapAsync, and then starts with the deploy that removes that s
   assert.equal(await windowsOf(await deploy({ rules: BOTH })), WHOLE);
 });
 
-t('it waits if it could bring back an erased key', async () => {
+t('it brings back no erased key', async () => {
   const before: Version['before'] = (values) => values.keyBy(() => 'a');
   await (await deploy({ before }, at(1, 'b', 1))).erase('a', { topics: [] });
   const app = await deploy({ before, rules: BOTH });
-  assert.equal(await windowsOf(app), []);
-  assert.match(await findingsOf(app), 'bring back a key that you have erased');
+  assert.equal([await windowsOf(app), await findingsOf(app)], [[], '']);
 });
 
 t('it waits if you have imported values, which may have no events, until a reprocess has deleted them', async () => {

@@ -256,4 +256,40 @@ t('a reprocess closes the letter of a failed event too', async () => {
   assert.equal([topology.deadLetters(), await findings()], [[], []]);
 });
 
+t('a late value of a kept session is a dead letter only if a closed session may lack it', async () => {
+  const visits = definePipeline('p', (from) =>
+    from('in')
+      .window({ session: { gapMs: 10_000 } }, { early: true })
+      .aggregate({ n: { by: 'count' } })
+      .keep(),
+  );
+  await open({ pipelines: [visits], topics: { in: { partitions: 1 } } });
+  const hit = (second: number, partitionkey: string) => ({
+    ...at(second),
+    id: `${partitionkey}${second}`,
+    partitionkey,
+  });
+  const lettersAfter = async (...hits: ReturnType<typeof hit>[]) => {
+    await topology.publish('in', hits);
+    return topology.deadLetters().map(({ event }) => propertiesOf(event).id);
+  };
+  assert.equal(await lettersAfter(hit(2, 'a'), hit(1, 'a'), hit(0, 'b'), hit(11, 'c')), []);
+  // The session of b has closed at 10, and that of a at 12.
+  assert.equal(await lettersAfter(hit(13, 'c'), hit(9, 'd'), hit(10, 'b'), hit(11, 'a')), ['a11']);
+  const others = Array.from({ length: 100 }, (_, number) => hit(20, `other-${number}`));
+  assert.equal(await lettersAfter(...others, hit(25, 'c'), hit(31, 'c'), hit(26, 'c')), ['a11']);
+  assert.equal(await lettersAfter(hit(29, 'other-0'), hit(29, 'other-99')), ['a11', 'other-029', 'other-9929']);
+});
+
+t('the advice for a value that is older than the history of a lookup names only historyMs', async () => {
+  const priced = definePipeline('p', (from) => from('in').lookup(from('rows'), { historyMs: 1000 }).to('out'));
+  await open({ pipelines: [priced] });
+  await topology.publish('rows', [at(0), at(10)]);
+  await topology.publish('in', at(50));
+  await topology.publish('in', [at(5), at(6), at(7), at(8), at(9), at(4), at(3), at(2), at(1), at(1.5)]);
+  const found = findingsOfPipeline(await topology.statusOf('p')).find(({ code }) => code === 'discards');
+  assert.match(String(found?.advice), 'raise `historyMs` to 60000');
+  assert.not.match(`${found?.advice} ${found?.detail}`, 'outOfOrderMs');
+});
+
 t.run();

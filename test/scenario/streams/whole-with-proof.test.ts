@@ -2,6 +2,7 @@
 
 import { definePipeline, type From, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
+import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { afterCall, removeUpTo, Site } from './backfill-support.ts';
 import { add, at, numbers } from './support.ts';
@@ -101,7 +102,9 @@ t('harmless changes mark nothing, and start no backfill', async () => {
       .keep(),
   );
   assert.equal([await rowsOf(app), await findingOf(app)], ['a=6 b=2', '']);
-  assert.not.match(site.lines.join('\n'), 'backfill');
+  const isLogged = () => site.lines.some((line) => /code of table p has changed.*events backfill p"/.test(line));
+  await eventually(isLogged);
+  assert.not.match(site.lines.join('\n'), 'a backfill');
 });
 
 async function cutTopic(): Promise<void> {

@@ -38,6 +38,11 @@ export async function codeDigestOf({ config, operators, handler }: CheckedPipeli
   return digestOf(JSON.stringify([code, settings]));
 }
 
+/** It changes with the module of a stream, and with what that imports. It may read files. */
+export async function moduleDigestOf({ operators }: CheckedPipeline, clock: Clock): Promise<string> {
+  return digestOf(JSON.stringify(await codeOf(operators[0]?.source, clock)));
+}
+
 async function codeOf(source: PluginSource | undefined, clock: Clock): Promise<readonly string[]> {
   if (source === undefined) return [];
   const { code, inline, url } = source;

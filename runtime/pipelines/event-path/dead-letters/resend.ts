@@ -42,6 +42,8 @@ export interface ResendParts {
   readonly intake: RedriveIntake | null;
   readonly topics: Topics;
   readonly seams: Seams;
+  /** For a stream, which has to remember the edit. @returns a function that takes that back */
+  readonly onEdit?: ((letter: DeadLetter, edited: CloudEvent) => Promise<() => Promise<void>>) | undefined;
   /** Aborted when the pipelines close. */
   readonly signal: AbortSignal;
 }
@@ -92,7 +94,20 @@ export class Resender {
     const { intake, signal } = this.#parts;
     const send = (): Promise<void> => this.#send(letters, settling);
     const mayWait = intake !== null && letters.some((letter) => this.#intakeFor(letter) !== null);
-    await (mayWait ? intake.topic.redrives.publish(send, signal) : send());
+    const takeBack = this.#edited === null ? undefined : await this.#noteEdit(letters[0]);
+    try {
+      await (mayWait ? intake.topic.redrives.publish(send, signal) : send());
+    } catch (error) {
+      await takeBack?.();
+      throw error;
+    }
+  }
+
+  /** An event that goes to a topic is stored there. */
+  async #noteEdit(letter: DeadLetter | undefined): Promise<(() => Promise<void>) | undefined> {
+    if (letter === undefined || this.#discards || this.#intakeFor(letter) === null) return undefined;
+    const event = this.#eventOf(letter);
+    return event === null ? undefined : await this.#parts.onEdit?.(letter, event);
   }
 
   async #send(letters: readonly DeadLetter[], settling: Settling): Promise<void> {

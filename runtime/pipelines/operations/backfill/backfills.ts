@@ -9,10 +9,12 @@ import type { FollowNotices, Remark } from '../../../../core/events/notices/rema
 import { DEFINITION_ENTRY } from '../../../../core/events/operators/state-log.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
+import { type CheckedPipeline, keptTablesOf } from '../../base/config/check-pipelines.ts';
 import type { HealthSigns, LackedPast } from '../../base/pipeline-status.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { AddedTables } from './added-tables.ts';
 import type { Backfill } from './backfill.ts';
+import { reportEditedCode } from './edited-code.ts';
 import type { FillServices } from './fill.ts';
 import { type BackfillRequest, Refusal, recipeIn } from './request.ts';
 import { Unfinished } from './unfinished.ts';
@@ -32,6 +34,7 @@ export class Backfills {
   readonly #cleanups = new Map<string, Promise<void>>();
   /** The inputs that this process has noted, as JSON. */
   readonly #noted = new Set<string>();
+  readonly #withNotedCode = new WeakSet<CheckedPipeline>();
 
   constructor(running: RunningPipelines, { follow, backfill, ...services }: BackfillsParts) {
     this.#running = running;
@@ -40,7 +43,9 @@ export class Backfills {
     const unfinished = new Unfinished(running, { notedIn, backfill });
     running.backfillSignsOf = (pipeline) => this.#signsOf(pipeline);
     const measure = () => {
-      for (const { config } of this.#definitions()) {
+      for (const checked of this.#definitions()) {
+        const { config } = checked;
+        this.#noteCode(checked);
         this.#noteInputs(config);
         unfinished.look(config.name);
         this.added.look(config.name);
@@ -122,6 +127,16 @@ export class Backfills {
     import('./note-inputs.ts')
       .then(({ noteInputs }) => noteInputs(inputs, services))
       .catch(() => this.#noted.delete(key));
+  }
+
+  /** The same. A test's code lasts no longer than its data. */
+  #noteCode(checked: CheckedPipeline): void {
+    const { services, byName } = this.#running;
+    const isDurable = byName.get(checked.config.name)?.intake?.store.kind === 'durable';
+    if (this.#withNotedCode.has(checked) || !isDurable || services.seams.clock.isVirtual) return;
+    this.#withNotedCode.add(checked);
+    if (keptTablesOf(checked).length > 0)
+      reportEditedCode(checked, services).catch(() => this.#withNotedCode.delete(checked));
   }
 
   #cleanUp(storedName: string): Promise<void> {

@@ -76,7 +76,7 @@ export function countedBy(live: LiveDefinition, { plan, cut, cutMs, uncounted }:
   return (letter, name) => {
     const step = branch.running.find((one) => one.name === name);
     if (step === undefined || !wasRead(letter) || uncounted.has(letter, name)) return false;
-    // No topic has an edited event.
+    // The backfill may have had an earlier edit, or none.
     if (propertiesOf(letter.event).redriveedit !== undefined) return false;
     const lacking = branch.graph.from([step]).filter(({ hasState, table }) => hasState || table !== null);
     if (!lacking.every((one) => branch.stored.includes(one))) return false;

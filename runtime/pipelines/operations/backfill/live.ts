@@ -2,6 +2,7 @@
 
 import { READ_ENTRY, type ReadRecord, readRecordIn } from '../../../../core/events/backfill/read-record.ts';
 import { type StepNotes, withGapOf } from '../../../../core/events/backfill/step-notes.ts';
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { timesOf } from '../../../../core/events/envelope/event-times.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
@@ -103,6 +104,15 @@ export class LiveDefinition {
   /** Whether the key belongs to a partition that the backfill covers. */
   hasKey(storedKey: string): boolean {
     return this.partitions.includes(partitionOfKey(placeOfKey(storedKey).key, this.#allPartitions.length));
+  }
+
+  /** In which partition the steps get an event of this input partition. An edit goes to that of its key, as it has live. */
+  partitionFor(event: CloudEvent, partition: number): number {
+    if (this.recipe.isMerged) return 0;
+    const key = event.redriveedit === undefined ? null : keyOf(event);
+    const ofKey = key === null ? partition : partitionOfKey(key, this.#allPartitions.length);
+    if (ofKey === partition || this.partitions.includes(ofKey)) return ofKey;
+    throw this.refusal('an edited dead letter has moved an event to another worker. Stop the other workers first');
   }
 
   /** Those of its steps. A merge has one. */

@@ -21,6 +21,7 @@ import { jsonIn } from '../../../events/shared/znodes.ts';
 import { oldestMs } from '../../base/topics/oldest-event.ts';
 import type { StoredRound } from '../../lifecycle/rounds.ts';
 import { boundsOf, eventsBetween } from '../../streams/feeders/merge-input.ts';
+import { Corrections, type StoredCorrections } from '../../streams/inputs/corrections.ts';
 import { growthsAfter } from '../reprocess/growths.ts';
 import { unnotedEraseWarnings } from '../reprocess/unnoted-erases.ts';
 import type { LiveDefinition } from './live.ts';
@@ -32,8 +33,9 @@ export interface Plan {
   readonly cutoff: Cutoff | null;
   /** The inputs that may have lost events to compaction. */
   readonly compacted: readonly string[];
-  /** From `editHashOf`: the events that an edited dead letter has replaced. */
+  /** From `editHashOf`: the events that an edited dead letter has replaced, without leaving its edit. */
   readonly edits: ReadonlySet<string>;
+  readonly corrections: StoredCorrections;
   readonly report: BackfillReport;
 }
 
@@ -68,6 +70,7 @@ export async function planBackfill(live: LiveDefinition, table: string, options:
     cutoff,
     compacted: facts.inputs.flatMap(({ topic, isCompacted }) => (isCompacted === false ? [] : topic)),
     edits: new Set(known.records.flatMap(({ edits }) => edits)),
+    corrections: await new Corrections(live.config, live.services).read(),
     report: reportOf(facts, [...skipped, ...warningsOf(facts, cutoff)]),
   };
 }

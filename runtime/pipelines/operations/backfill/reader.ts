@@ -6,7 +6,9 @@
  */
 
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
+import { EventEdits } from '../../../../core/events/results/event-edits.ts';
 import { type InputQueue, type StoredInput, timedRowOf } from '../../../../core/events/time/merge-order.ts';
+import type { MergedInput } from '../../../../core/hooks/merge-access.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { MergeInput } from '../../streams/feeders/merge-input.ts';
@@ -25,6 +27,8 @@ const AT_ONCE = Number.MIN_SAFE_INTEGER;
 interface Lane {
   readonly input: MergeInput;
   readonly queue: InputQueue;
+  /** The rows of a `lookup` go first, as they do live. So a value can tell that its row is newer. */
+  readonly isTable: boolean;
 }
 
 export class Reader {
@@ -36,13 +40,15 @@ export class Reader {
   readonly #inputs: readonly MergeInput[];
   readonly #scratch: Scratch;
   readonly #sorter: Sorter;
+  /** By topic. Empty if no dead letter was edited. */
+  readonly #editors = new Map<string, (stored: StoredInput) => StoredInput>();
   /** In the order of the starts. */
   #limits: readonly InputPosition[];
   /** How many events have gone into the sorter, and how many have come out. */
   #read = 0;
   #given = 0;
 
-  constructor(live: LiveDefinition, { starts, report }: Plan, signal: AbortSignal) {
+  constructor(live: LiveDefinition, { starts, report, corrections }: Plan, signal: AbortSignal) {
     const { topics, seams } = live.services;
     this.#live = live;
     this.#reads = report.reads;
@@ -58,9 +64,23 @@ export class Reader {
         const limitOf = (partition: number) => offsetIn(this.#limits, input.topic, partition);
         const options = { stored, limitOf, findMoved: async () => null, group: null, onMore() {} };
         // Each event is judged by the time at which it was stored, as in a reprocess.
-        const replayed = { ...input, replaysUntilMs: Number.MAX_SAFE_INTEGER };
+        const replayed = { ...this.#withEdits(input, corrections.edits), replaysUntilMs: Number.MAX_SAFE_INTEGER };
         return new MergeInput(replayed, { ...options, topics, seams, signal: this.#signal });
       });
+  }
+
+  /** An edit has its own time, and has passed its topic's schema. */
+  #withEdits(input: MergedInput, all: Plan['corrections']['edits']): MergedInput {
+    if (all.length === 0) return input;
+    const edits = new EventEdits(all);
+    const { topic, timeOf = (event) => event.time ?? null } = input;
+    this.#editors.set(topic, (stored) => {
+      const [event, { offset, timeMs, storedMs, bytes }] = [edits.of(stored.event, topic), stored];
+      return event === stored.event
+        ? stored
+        : { offset, timeMs, storedMs, bytes, event, sortTime: timeOf(event) ?? undefined };
+    });
+    return { ...input, timeOf: (event) => timeOf(edits.of(event, topic)) };
   }
 
   /** In events. One that is only read counts half, because shuffled events stay in the sorter until all are read. */
@@ -74,7 +94,9 @@ export class Reader {
   async *upTo(positions: readonly InputPosition[]): AsyncGenerator<readonly MergedEvent[]> {
     this.#limits = this.#starts.map((start) => this.#limitOf(start, positions));
     await Promise.all(this.#inputs.map((input) => input.look()));
-    const lanes = this.#inputs.flatMap((input) => input.queues.map((queue) => ({ input, queue })));
+    const lanes = this.#inputs.flatMap((input) =>
+      input.queues.map((queue) => ({ input, queue, isTable: input.standIns !== null })),
+    );
     for (const lane of lanes) await this.#findTimes(lane);
     for (let next = earliestOf(lanes); next !== null;) {
       await this.#sorter.add(await this.#readPiece(lanes[next.lane] as Lane, next.lane));
@@ -98,11 +120,13 @@ export class Reader {
     }
   }
 
-  async #readPiece({ input, queue }: Lane, lane: number): Promise<readonly RankedEvent[]> {
+  async #readPiece({ input, queue, isTable }: Lane, lane: number): Promise<readonly RankedEvent[]> {
     await this.#takeTurn();
     if (!(await input.read(queue)) || input.removed.take().length > 0) throw lostEvents(input);
     const events: RankedEvent[] = [];
-    for (let stored = queue.take(); stored !== undefined; stored = queue.take()) events.push(ranked(stored, lane));
+    const edited = this.#editors.get(input.name);
+    for (let stored = queue.take(); stored !== undefined; stored = queue.take())
+      events.push(ranked(edited?.(stored) ?? stored, lane, isTable));
     this.#read += events.length;
     return events;
   }
@@ -138,9 +162,9 @@ export class Reader {
 /** No unread event ranks before this. Null if all are read. */
 function earliestOf(lanes: readonly Lane[]): Rank | null {
   let earliest: Rank | null = null;
-  for (const [lane, { input, queue }] of lanes.entries()) {
+  for (const [lane, { input, queue, isTable }] of lanes.entries()) {
     if (queue.next >= queue.end) continue;
-    const sortMs = sortMsOf(input.rowTimes.get(queue)?.earliestMsFrom(queue.next) ?? AT_ONCE);
+    const sortMs = isTable ? AT_ONCE : sortMsOf(input.rowTimes.get(queue)?.earliestMsFrom(queue.next) ?? AT_ONCE);
     const rank = { sortMs, lane, offset: queue.next };
     if (earliest === null || byRank(rank, earliest) < 0) earliest = rank;
   }
@@ -152,9 +176,10 @@ function sortMsOf(timeMs: number): number {
   return Number.isFinite(timeMs) ? timeMs : AT_ONCE;
 }
 
-function ranked(stored: StoredInput, lane: number): RankedEvent {
+function ranked(stored: StoredInput, lane: number, isTable: boolean): RankedEvent {
   const { offset, event, timeMs, bytes, storedMs, schemaFault } = stored;
-  return { sortMs: sortMsOf(timedRowOf(stored).timeMs), lane, offset, event, timeMs, bytes, storedMs, schemaFault };
+  const sortMs = isTable ? AT_ONCE : sortMsOf(timedRowOf(stored).timeMs);
+  return { sortMs, lane, offset, event, timeMs, bytes, storedMs, schemaFault };
 }
 
 function placed(stored: RankedEvent, { input, queue }: Lane): MergedEvent {

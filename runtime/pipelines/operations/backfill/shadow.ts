@@ -15,6 +15,7 @@ import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import { STEPS_OPERATOR } from '../../../../core/events/plan/outline.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
+import { BEFORE_ROWS } from '../../../../core/events/results/set-aside.ts';
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { ShadowSteps, WantedShadow } from '../../../../core/hooks/backfill-access.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
@@ -22,6 +23,7 @@ import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { contextOf } from '../../lifecycle/services.ts';
 import type { MergedEvent } from '../../streams/feeders/merge-run.ts';
+import { contextWith } from '../../streams/inputs/corrections.ts';
 import { hasThrown } from '../../streams/operators/applier.ts';
 import { ResultRules } from '../../streams/operators/bad-results.ts';
 import { type BatchOutput, emptyOutput, encodeKept } from '../../streams/operators/batch-output.ts';
@@ -78,13 +80,15 @@ export class Shadow {
   #values: NewValues | null = null;
   #calls: ShadowCalls | null = null;
 
-  constructor(live: LiveDefinition, { branch, cutoff, edits }: Plan, options: ShadowOptions) {
+  constructor(live: LiveDefinition, { branch, cutoff, edits, corrections }: Plan, options: ShadowOptions) {
     const { config, services } = live;
     const round = services.rounds.of(config.storedName);
+    const { isErasedKey } = contextWith(corrections, config.storedName);
     const wanted = { branch, cutoff, leavesOut: options.leavesOut };
     this.#steps = live.recipe.shadowOf(wanted, {
       ...contextOf(config.storedName, config.topic, services),
       ...(round && { round }),
+      ...(isErasedKey && { isErasedKey }),
       log: SILENT,
       followNotices: () => () => {},
     });
@@ -168,7 +172,7 @@ export class Shadow {
     const origin = { topicId, partition, offset, storedMs };
     const delivery = {
       topic,
-      partition: this.#live.recipe.isMerged ? 0 : partition,
+      partition: this.#live.partitionFor(event, partition),
       offset,
       key: keyOf(event),
       event,
@@ -225,6 +229,8 @@ export class Shadow {
   #commit(output: BatchOutput): void {
     const kept = encodeKept(output, () => {}, this.#parts);
     for (const { event, error } of output.badResults) this.#onFailed('result', event.id, failureOf(error.cause));
+    const undecided = output.setAside.find(({ cause }) => cause === BEFORE_ROWS);
+    if (undecided !== undefined) throw this.#live.refusal(undecided.detail);
     for (const value of output.setAside) this.uncounted.onSetAside(value);
     if (kept !== undefined) this.values.add(kept);
     for (const state of output.states.values()) this.#commitState(state);

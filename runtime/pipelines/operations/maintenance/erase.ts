@@ -24,7 +24,6 @@ import {
 } from '../../../../core/events/erase/erase-plan.ts';
 import { outputsToErase } from '../../../../core/events/erase/erased-outputs.ts';
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
-import { erasedMsIn, erasedPath } from '../../../../core/events/erase/last-erase.ts';
 import { isShared, keysIn } from '../../../../core/events/operators/shared-entries.ts';
 import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
@@ -41,7 +40,6 @@ import { replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { ERASED_EVENT } from '../../../events/shared/erased-events.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
-import { updateJson } from '../../../events/shared/znodes.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
@@ -54,6 +52,7 @@ import type { PipelineServices } from '../../lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../lifecycle/pipeline.ts';
 import type { TableAccess } from '../../lifecycle/table-access.ts';
 import type { Sink } from '../../sink/sink.ts';
+import { Corrections } from '../../streams/inputs/corrections.ts';
 import { eraseEmptied, leftUnderKeys } from './erase-other-keys.ts';
 
 export interface EraseIntent extends SelectedKeys {
@@ -275,7 +274,7 @@ export class Erasure {
     for (const { intake } of this.#sinks) intake.gate.close(this.#keys);
     try {
       local.writeIntent(intent);
-      if (intent.ends === null) await this.#wait(this.#noteInDefinitions());
+      if (intent.ends === null && this.#isLeader) await this.#wait(this.#noteInStreams());
       if (this.#merging.length > 0) await this.#options.services.merges().suspend();
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.subscription.joined())));
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.loaded())));
@@ -309,11 +308,9 @@ export class Erasure {
     }
   }
 
-  async #noteInDefinitions(): Promise<void> {
-    const { znodes, seams: time, closing: signal } = this.#options.services;
-    const noted = (json: unknown) => ({ atMs: Math.max(erasedMsIn(json) ?? 0, Math.ceil(time.clock.now())) });
-    const paths = this.#configs.flatMap((one) => (definedSteps(one) === null ? [] : erasedPath(one.storedName)));
-    await Promise.all(paths.map((path) => updateJson({ znodes, path, time, signal }, noted)));
+  async #noteInStreams(): Promise<void> {
+    const streams = this.#covered().filter(({ config }) => definedSteps(config) !== null);
+    await Promise.all(streams.map(({ config }) => new Corrections(config, this.#options.services).onErase(this.#keys)));
   }
 
   /** Forwarded events pass no gate at their home. They can arrive until every process has closed its gates and finished its writes. */

@@ -4,6 +4,7 @@ import type { BackfillReport } from '../../../../core/events/backfill/report.ts'
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
@@ -33,6 +34,7 @@ import type { Pipeline } from '../../lifecycle/pipeline.ts';
 import { roundsIn, type StoredRounds } from '../../lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { logsFor, writerOf } from '../../lifecycle/services.ts';
+import { Corrections } from '../../streams/inputs/corrections.ts';
 import { Backfills } from '../backfill/backfills.ts';
 import type { OpenLetters } from '../backfill/failed-events.ts';
 import type { BackfillRequest } from '../backfill/request.ts';
@@ -249,14 +251,14 @@ export class Maintenance {
   async reload(options: ReloadOptions): Promise<ReloadOutcome> {
     const { lock, services, catalog } = this.#running;
     services.draining.throwIfAborted();
-    return await lock.run('reload', async () => {
+    return await lock.runAfterChecks('reload', async (begin) => {
       await this.#options.beforeReload?.(options.wanted);
       const { Reload } = await import('../reload/reload.ts');
       // `events forget` may have removed a pause.
       await services.pauses.load();
       const { origin = this.#running.origin } = options;
       const wanted = await catalog.withStoredNames(options.wanted, origin);
-      const reload = new Reload({ ...options, wanted, origin }, this.#running);
+      const reload = new Reload({ ...options, wanted, origin, begin }, this.#running);
       const outcome = await inEmptyContext(() => reload.run()).finally(() => this.#startConversions());
       this.#continueReprocess();
       void services.notices.measure();
@@ -371,6 +373,8 @@ export class Maintenance {
     const pipeline = this.#running.named(options.pipeline);
     const { letters, name, intake } = pipeline;
     const services = logsFor(name, this.#running.services);
+    const config = this.#running.checked.pipelines.find((one) => one.config.name === name)?.config;
+    const corrections = config && definedSteps(config) !== null ? new Corrections(config, services) : null;
     const { storedName, formerNames } = this.#running.configOf(name);
     const { topics, seams, closing } = services;
     const { signal } = options;
@@ -379,6 +383,7 @@ export class Maintenance {
       storedName,
       formerNames,
       ...selection,
+      onEdit: corrections?.onEdit.bind(corrections),
       intake,
       letters,
       topics,
@@ -402,7 +407,7 @@ export class Maintenance {
       import('./erase-reach.ts'),
     ]);
     const { lock, services } = this.#running;
-    return await lock.run(options.dryRun === true ? 'dryRun' : 'erase', async () => {
+    return await lock.runAfterChecks(options.dryRun === true ? 'dryRun' : 'erase', async (begin) => {
       services.closing.throwIfAborted();
       const place = this.#erasePlace(local);
       const intent = await intentOf(keys, options, place, (name) => this.#running.configOf(name));
@@ -412,8 +417,12 @@ export class Maintenance {
       if (options.dryRun === true) return await erasure.preview();
       await this.#recalling;
       const unfinished = local.readIntent();
-      if (unfinished !== null) await new Erasure({ ...place, intent: unfinished }).run().catch(explainFullDisk);
+      if (unfinished !== null) {
+        await begin();
+        await new Erasure({ ...place, intent: unfinished }).run().catch(explainFullDisk);
+      }
       await erasure.awaitSweeps();
+      await begin();
       return await erasure.run().catch(explainFullDisk);
     });
   }

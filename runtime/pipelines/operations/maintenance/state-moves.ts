@@ -33,13 +33,13 @@ export async function withStateMoves(
 ): Promise<void> {
   const readers = (): StateGrowth[] =>
     running.all().flatMap(({ intake, stages }) => (intake?.topic.name === topic && stages.sink?.growth) || []);
-  const run = async (): Promise<void> => {
+  const run = async (begin = async () => {}): Promise<void> => {
     // A command that is repeated after a crash may find the last move unfinished.
     for (const pipeline of readers()) {
       const { growth } = await pipeline.znode.read();
       if (growth !== undefined) await pipeline.untilOver(growth.id);
     }
-    const movers = new Movers(readers(), partitions, others);
+    const movers = new Movers(readers(), partitions, others, begin);
     await grow(movers).finally(() => movers.release());
     await movers.untilMoved();
   };
@@ -48,7 +48,7 @@ export async function withStateMoves(
     .all()
     .flatMap(({ name, reprocess }) => (reprocess === null ? [] : running.configOf(name)))
     .some((config) => config.topic === topic && config.operators.length > 0);
-  await (readers().length === 0 && !mayHaveState ? run() : running.lock.run('growth', run));
+  await (readers().length === 0 && !mayHaveState ? run() : running.lock.runAfterChecks('growth', run));
 }
 
 /** The pipelines that take part in one growth. */
@@ -56,12 +56,15 @@ export class Movers implements StateMovers {
   #pipelines: readonly StateGrowth[];
   readonly #to: number;
   readonly #others: OtherProcesses;
+  /** Ends what gives way to a growth. */
+  readonly #begin: () => Promise<void>;
   readonly #begun = new Map<StateGrowth, OpenGrowth>();
   /** They stop once their running calls have ended, and then move what those have stored. */
   readonly #unawaited = new Set<StateGrowth>();
   #pausedRedrives: PausableWrites | null = null;
 
-  constructor(pipelines: readonly StateGrowth[], to: number, others: OtherProcesses) {
+  constructor(pipelines: readonly StateGrowth[], to: number, others: OtherProcesses, begin = async () => {}) {
+    this.#begin = begin;
     this.#pipelines = pipelines;
     this.#to = to;
     this.#others = others;
@@ -127,6 +130,7 @@ export class Movers implements StateMovers {
   }
 
   async stop(from: number): Promise<string | null> {
+    await this.#begin();
     for (const pipeline of this.#pipelines) {
       const { sharing, seams } = pipeline.parts.services;
       const id = Math.floor(seams.random() * 2 ** 48).toString(36);

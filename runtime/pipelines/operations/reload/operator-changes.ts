@@ -1,5 +1,6 @@
 /** What a reload does to the open state of a pipeline's operators, for `config plan` and the log. */
 
+import { addedParts } from '../../../../core/events/backfill/added-tables.ts';
 import { DEFINITION_ENTRY, loggedNames, removalNotice } from '../../../../core/events/operators/state-log.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
 import { definedSteps, isMergedDefinition } from '../../../../core/events/plan/outline.ts';
@@ -58,11 +59,11 @@ function holdOf(pipeline: ReturnType<RunningPipelines['byName']['get']>, next: C
 }
 
 /** The list of steps that a partition would have after this one. A string says why they cannot continue. */
-function listOf({ operators, config }: CheckedPipeline, list: unknown) {
+function listOf({ operators, config }: CheckedPipeline, list: unknown, hasHadEvents = false) {
   const isMerged = isMergedDefinition(config);
   // The catalog says whether separate tables can become one.
   const stored = isMerged && list !== undefined ? { ...propertiesOf(list), isMerged } : list;
-  return operators[0]?.recipe.backfill?.(isMerged).listIn({ stored, hasHadEvents: false }, 0);
+  return operators[0]?.recipe.backfill?.(isMerged).listIn({ stored, hasHadEvents }, 0);
 }
 
 function stateWarnings(old: CheckedPipeline, next: CheckedPipeline, ofSteps: StepChanges | null, services: Services) {
@@ -81,7 +82,19 @@ function changesOfSteps(old: CheckedPipeline, next: CheckedPipeline): StepChange
   return stepChanges(
     before.map((step) => ({ ...step, table: step.table && rename(step.table) })),
     after,
+    { due: dueAfter(old, next), isEdited: digestOf(old) !== digestOf(next) },
   );
+}
+
+/** The steps and tables whose backfill the deploy makes due. */
+function dueAfter(old: CheckedPipeline, next: CheckedPipeline): readonly string[] {
+  const [list, recipe] = [listOf(next, listOf(old, undefined), true), next.operators[0]?.recipe.backfill?.(true)];
+  if (recipe === undefined || typeof list !== 'object') return [];
+  return addedParts(recipe.graph, [list]).flatMap(({ branch }) => branch.stored.map(({ name }) => name));
+}
+
+function digestOf({ operators }: CheckedPipeline): string | undefined {
+  return operators[0]?.source?.code?.digest;
 }
 
 /**

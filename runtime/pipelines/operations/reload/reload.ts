@@ -44,6 +44,8 @@ export interface ReloadOptions {
    * nothing.
    */
   readonly commit?: () => Promise<void>;
+  /** @internal Called after its checks, before it stops anything. */
+  readonly begin?: () => Promise<void>;
   /** @internal Default `reload`. */
   readonly occasion?: Occasion;
 }
@@ -109,6 +111,7 @@ export class Reload {
     await this.#openSchemas(false);
     const info = { pipelines: checked.pipelines.map(({ config: { name } }) => name) };
     await loader.hooks.run('init', info);
+    await this.#options.begin?.();
     const replacements = [...this.#replacementsOfRunning(todo.steps, checked)];
     try {
       await this.#stopOld(replacements);

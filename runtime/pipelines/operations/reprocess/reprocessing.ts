@@ -55,13 +55,14 @@ export class Reprocessing {
     const { dryRun = false } = options;
     const isRestarting = await this.#isRestarting(name);
     if (!isRestarting) this.#checkNotBegun(name);
-    return await lock.run(dryRun ? 'dryRun' : 'reprocess', async () => {
+    return await lock.runAfterChecks(dryRun ? 'dryRun' : 'reprocess', async (begin) => {
       services.draining.throwIfAborted();
       if (isRestarting) this.#checkNotBegun(name);
       const plan = await planReprocess(this.#running, name, options, this.#others);
       for (const one of [name, ...(plan.report.downstream ?? [])]) await this.#checkProcesses(one);
       for (const one of plan.report.downstream ?? []) this.#checkNotBegun(one);
       if (dryRun) return plan.report;
+      await begin();
       await this.#decide(plan, options);
       await inEmptyContext(() => this.#complete()).catch((cause: unknown) => {
         void this.follow();

@@ -1,5 +1,5 @@
 /**
- * Tells a stream's steps which events retention has removed before they were read (E798). The steps note that in the commit of the
+ * Tells a stream's steps which events retention has removed before they were read (E970). The steps note that in the commit of the
  * next events, so no later value lacks its mark.
  *
  * A reader meets a gap by itself, except for the one before its first event. So a znode has what each input lacked when the stream began

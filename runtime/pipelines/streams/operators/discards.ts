@@ -31,6 +31,8 @@ export class Discards {
   #late: LateEvents | null = null;
   /** By the operator's position. All steps of a definition are one operator, so this has the step that has discarded last. */
   readonly #discarders: string[] = [];
+  /** The same: what that step has advised. */
+  readonly #advice: (string | undefined)[] = [];
   #withoutRow = 0;
   readonly #byCause = new Map<string, number>();
   readonly #logged = new Set<string>();
@@ -42,14 +44,15 @@ export class Discards {
     this.steps.add(chain.steps.counted, stepCounts);
     this.#rate.add(inputs, discards, clock.elapsedMs());
     this.#withoutRow += withoutRow;
-    for (const { operator, at, step, cause, detail, lateness } of discards) {
+    for (const { operator, at, step, cause, detail, advice, lateness } of discards) {
       const name = this.#byCause.has(cause) || this.#byCause.size < CAUSES_MAX ? cause : 'other';
       this.#byCause.set(name, (this.#byCause.get(name) ?? 0) + 1);
       const stepName = chain.steps.nameOf({ at, step });
       this.steps.addDiscard(stepName, name);
       const by = chain.steps.isOfStream(at) ? `step ${stepName}` : `operator ${operator}`;
       this.#discarders[at] = by;
-      const late = lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs());
+      this.#advice[at] = advice;
+      const late = advice === undefined ? lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs()) : undefined;
       const subject = `${by} ${name} ${late?.reason}`;
       const logged = late ? this.#loggedLate : this.#logged;
       if (logged.has(subject)) continue;
@@ -105,6 +108,8 @@ export class Discards {
     if (problem === null) return null;
     const { at, cause, count, events, hint } = problem;
     const text = `${this.#discarders[at]} has discarded ${count} of ${events} recent events (${cause})`;
+    const advice = this.#advice[at];
+    if (advice !== undefined) return { discarding: text, discardAdvice: `${advice}. ${howToCount}` };
     const late = cause === 'late' ? this.#late?.explain(at, elapsedMs) : null;
     if (late == null) return { discarding: `${text}: ${hint}` };
     const discardAdvice = `${late.advice}. ${howToCount}`;

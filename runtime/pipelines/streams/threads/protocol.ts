@@ -18,6 +18,7 @@ import type { OperatorsPlace } from '../../base/config/compiled-operators.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { LargeState } from '../../base/pipeline-status.ts';
 import type { PluginSource } from '../../base/plugins/plugin-code.ts';
+import type { StoredCorrections } from '../inputs/corrections.ts';
 import type { Applied } from '../operators/applier.ts';
 import type { BatchResult, FailedEvent } from '../operators/batch-run.ts';
 import type { ReplayFacts } from '../operators/replay-clock.ts';
@@ -55,6 +56,7 @@ export interface StepsOrigin {
   readonly config: Pick<PipelineConfig, 'name' | 'storedName' | 'topic' | 'to' | 'handling'>;
   readonly round: string | undefined;
   readonly statelessRuns: number;
+  readonly corrections: StoredCorrections;
   readonly directory: string;
   readonly storeDirectory: string | null;
   readonly changesMax: number;

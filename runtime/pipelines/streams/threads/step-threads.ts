@@ -49,6 +49,7 @@ interface Definition {
   readonly checked: CheckedPipeline;
   readonly intake: Intake;
   readonly context: StepContext;
+  readonly corrections: StepsOrigin['corrections'];
 }
 
 interface Services {
@@ -168,6 +169,7 @@ class DefinitionThreads implements StepThreads {
       config: { name, storedName, topic, to, handling },
       round,
       statelessRuns: context.statelessRuns ?? 0,
+      corrections: this.#definition.corrections,
       directory: context.directory,
       storeDirectory: intake.store.place.directory,
       changesMax,

@@ -15,6 +15,7 @@ import { checkRelease } from '../../base/handler/release.ts';
 import { checkOptions } from '../../base/plugins/check-options.ts';
 import { refusingApps } from '../../base/plugins/plugin-apps.ts';
 import { PluginLoader } from '../../base/plugins/plugin-loader.ts';
+import { contextWith } from '../inputs/corrections.ts';
 import { ResultRules } from '../operators/bad-results.ts';
 import { hostOf, makeLinks, tablesOf, timedLinksOf } from '../operators/links.ts';
 import { NotedResults } from '../operators/refused-results.ts';
@@ -92,6 +93,7 @@ async function createLinks(
     ...(round && { round }),
     statelessRuns,
     countsLate,
+    ...contextWith(origin.corrections, config.storedName),
     pipeline: config.storedName,
     topic: config.topic,
     directory,

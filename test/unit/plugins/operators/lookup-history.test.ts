@@ -51,8 +51,20 @@ t('replaced and deleted rows expire, and an older event is set aside', async () 
   assert.match(old?.discard?.detail ?? '', /is older than the history, .*raise historyMs/);
   rowAt(bench, 100);
   const keys = bench.state.names().map((name) => bench.operator.keyOfEntry?.(name));
-  // The options, the clock, and the latest row with its time.
-  assert.equal(keys.sort(), [null, null, 'tea', 'tea']);
+  // The options, the clock, how far rows have expired, and the latest row with its time.
+  assert.equal(keys.sort(), [null, null, null, 'tea', 'tea']);
+});
+
+t('an event that is older than the history has no row, as long as none from after its time has expired', async () => {
+  const bench = await operatorBench(lookup, { ...TABLE, historyMs: 10_000 });
+  const causeAt = (seconds: number) =>
+    bench.feed({ type: 'sale', time: second(seconds), data: {}, partitionkey: 'unknown' })[0]?.discard?.cause;
+  bench.feed(price(0, 1));
+  rowAt(bench, 100);
+  assert.is(causeAt(5), undefined);
+  bench.feed(price(20, 2));
+  rowAt(bench, 101);
+  assert.equal([causeAt(5), causeAt(20)], ['late', undefined]);
 });
 
 t('rows that are read far ahead of the events expire nothing, and each entry names its key', async () => {
