@@ -12,7 +12,7 @@ import type { OperatorLink } from './operator-host.ts';
 /** How one partition goes over to the state of a backfill. */
 export interface SwitchPlan {
   /** Its list of steps at each stage. */
-  readonly lists: Readonly<Record<'begun' | 'switched' | 'finished', StepNotes>>;
+  readonly lists: Readonly<Record<'begun' | 'switched', StepNotes>>;
   readonly moves: readonly StepMove[];
 }
 
@@ -21,7 +21,8 @@ export interface WantedSwitch {
   readonly cutoff: Cutoff | null;
   /** The steps that make their own ids add this to them from now on. */
   readonly round: string;
-  readonly options: NonNullable<StepNotes['switchOptions']>;
+  /** Those of a command. The backfill of a deploy has its notes already. */
+  readonly options: StepNotes['switchOptions'] | undefined;
 }
 
 export interface ShadowSteps<Operator> {

@@ -23,7 +23,7 @@ export interface StreamParts {
   readonly steps: readonly PlacedStep[];
   readonly counts: StepCounts;
   readonly aroundResult: StepContext['aroundResult'];
-  readonly isErasedKey: StepContext['isErasedKey'];
+  readonly isErasedKey?: StepContext['isErasedKey'];
 }
 
 export class AtHand {

@@ -9,7 +9,6 @@ import type { Call } from './builder.ts';
 import { consumersOf, routesOf } from './deletions.ts';
 import { keepingOf } from './keeping.ts';
 import { type Kind, kindOf } from './kinds.ts';
-import { outlinesOfStored } from './outline.ts';
 import type { Routes } from './routes.ts';
 import { withRowSteps } from './row-steps.ts';
 import type { StepIdentity, WantedLayout } from './step-state.ts';
@@ -276,7 +275,7 @@ export function typesOf(nodes: readonly Node[], { kind, plan, inputs }: Node): r
   return all.includes(null) ? null : all.flatMap((types) => types ?? []);
 }
 
-/** What each partition's list of steps has to have. */
+/** What each partition's list of steps has to have, beside the outlines. */
 export function layoutOf({ nodes, isMerged, clock }: Graph): WantedLayout {
   const stateful = nodes.filter(({ plan }) => plan.hasState);
   const steps = stateful.map(({ kind, name, isNamed, checksums, plan: { shape } }) => {
@@ -288,7 +287,6 @@ export function layoutOf({ nodes, isMerged, clock }: Graph): WantedLayout {
     isMerged,
     steps,
     tables: tables.map(({ name }) => name),
-    outlines: outlinesOfStored(nodes),
     after: new Map(nodes.map((step) => [step.name, after(step)])),
     readers: nodes.flatMap(({ kind, name, plan: { topic = '' } }) => (kind === 'from' ? { name, topic } : [])),
     aheadMs: clock?.aheadMs ?? 0,

@@ -8,8 +8,9 @@
 
 import { ringHash } from 'threadkeeper/plugin';
 import type { Outline } from './changed-steps.ts';
-import type { Node } from './graph.ts';
+import { type Graph, layoutOf, type Node } from './graph.ts';
 import { optionTextsOf } from './step-options.ts';
+import type { WantedLayout } from './step-state.ts';
 import { USUAL_HISTORY_MS } from './steps/lookup.ts';
 
 /** They say when a result comes, and where a refused value goes. The limits of `mapAsync` are not among a step's options at all. */
@@ -19,8 +20,12 @@ const COMPARED_APART = ['aggregate', 'sliding', 'tumbling', 'hopping', 'days', '
 /** `to` is harmless too, and is on no step's way. */
 const HARMLESS_STEPS = ['tap'];
 
+export function outlinedLayoutOf(graph: Graph): WantedLayout {
+  return { ...layoutOf(graph), outlines: outlinesOfStored(graph.nodes) };
+}
+
 /** For the steps with state and the tables. */
-export function outlinesOfStored(nodes: readonly Node[]): readonly Outline[] {
+function outlinesOfStored(nodes: readonly Node[]): readonly Outline[] {
   const ways = new Map<Node, number | undefined>();
   const outlines: Outline[] = [];
   for (const node of nodes) {

@@ -92,7 +92,13 @@ export function hasOwnKeys({ running }: Pick<Branch, 'running'>): boolean {
   return running.some(({ kind }) => kind === 'keyBy' || kind === 'groupBy');
 }
 
-/** The list without the notes that these steps were added. */
-export function withoutAdded(list: StepNotes, { stored }: Branch): StepNotes {
-  return { ...list, added: (list.added ?? []).filter(([name]) => !stored.some((step) => step.name === name)) };
+/** The list without the notes that a backfill of these steps is due. */
+export function withoutNotes(list: StepNotes, { stored }: Branch): StepNotes {
+  const isOther = (name: string): boolean => !stored.some((step) => step.name === name);
+  const { added = [], switching } = list;
+  return {
+    ...list,
+    added: added.filter(([name]) => isOther(name)),
+    ...(switching && { switching: switching.filter(isOther) }),
+  };
 }

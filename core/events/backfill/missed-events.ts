@@ -1,14 +1,9 @@
 /** The events that retention has removed before a stream read them (E970). No backfill can count them, so their results stay partial. */
 
+import type { MissedEvents } from '../operators/time-limits.ts';
 import { isTotal, type StepFacts, type StepGraph } from './branch.ts';
 
-export interface MissedEvents {
-  readonly topic: string;
-  /** None of them has a later event time. */
-  readonly untilMs: number;
-  /** They were gone before the stream began to read the topic. */
-  readonly isStart?: true;
-}
+export type { MissedEvents };
 
 /** Those that the noted ones do not cover. */
 export function newlyMissed(noted: readonly MissedEvents[] = [], found: readonly MissedEvents[] = []) {

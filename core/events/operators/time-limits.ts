@@ -5,7 +5,14 @@
  * never stored. Each member has one writer.
  */
 
-import type { MissedEvents } from '../backfill/missed-events.ts';
+/** Events that retention has removed before a stream read them. */
+export interface MissedEvents {
+  readonly topic: string;
+  /** None of them has a later event time. */
+  readonly untilMs: number;
+  /** They were gone before the stream began to read the topic. */
+  readonly isStart?: true;
+}
 
 export interface TimeLimits {
   /** How long no source before the topic has been down. `idleMs` counts only within this time. */

@@ -15,16 +15,10 @@ export function planSwitch(list: Layout, { branch, cutoff, round, options }: Wan
   const next = (step: StoredStep): StoredStep =>
     staysAsItIs(step) ? step : { ...step, generation: step.generation + 1, ...(makesIds(step.kind) && { round }) };
   const others = (list.switching ?? []).filter((name) => !names.includes(name));
-  const begun: Layout = { ...list, switching: [...others, ...names], switchOptions: options };
+  const begun: Layout = options ? { ...list, switching: [...others, ...names], switchOptions: options } : list;
   const switched: Layout = { ...begun, steps: list.steps.map(next) };
-  // A repeat after a crash needs the notes of added steps, so they go last.
-  const finished: Layout = {
-    ...switched,
-    switching: others,
-    added: (list.added ?? []).filter(([name]) => !names.includes(name)),
-  };
   const moves = list.steps.filter(isReplaced).map((step) => moveTo(next(step), staysAsItIs(step)));
-  return { lists: { begun, switched, finished }, moves };
+  return { lists: { begun, switched }, moves };
 }
 
 function moveTo(step: StoredStep, isAdded: boolean): StepMove {

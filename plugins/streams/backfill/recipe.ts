@@ -3,9 +3,10 @@
 import type { Operator, StepContext } from 'threadkeeper/plugin';
 import { StepGraph } from '../../../core/events/backfill/branch.ts';
 import type { BackfillRecipe, StoredRows } from '../../../core/hooks/backfill-access.ts';
-import { type Graph, layoutOf } from '../graph.ts';
+import type { Graph } from '../graph.ts';
 import { orderedInputsOf } from '../inputs.ts';
 import { operatorOf } from '../operator.ts';
+import { outlinedLayoutOf } from '../outline.ts';
 import { type Layout, prefixOf, recordedLayout, whyUnclear } from '../step-state.ts';
 import { GROUPED_ROWS } from '../steps/group-by.ts';
 import { historyEntryOf } from '../steps/history.ts';
@@ -31,7 +32,7 @@ export function backfillRecipe(graph: Graph): BackfillRecipe<StepContext, Operat
       return { operator: operatorOf(own, context), ...ofTables };
     },
     listIn({ stored: value, statelessRuns, ...past }, nowMs) {
-      const [stored, wanted] = [value as Layout | undefined, { ...layoutOf(graph), statelessRuns }];
+      const [stored, wanted] = [value as Layout | undefined, { ...outlinedLayoutOf(graph), statelessRuns }];
       return (stored && whyUnclear(stored, wanted)) ?? recordedLayout({ stored, ...past }, wanted, nowMs);
     },
     planSwitch: (list, wanted) => planSwitch(list as Layout, wanted),

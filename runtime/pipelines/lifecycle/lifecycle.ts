@@ -176,6 +176,8 @@ export class Lifecycle {
   async end(backlog: 'handle' | 'keep', withinMs?: number): Promise<boolean> {
     const { requests, seams, sharing } = this.#running.services;
     const boundOf = ({ handling }: PipelineConfig): number => withinMs ?? handling.stopTimeoutMs;
+    // A backfill that has begun to switch needs its stream to run.
+    if (this.#running.lock.has('switch')) await this.#running.lock.untilReleased('switch');
     const merging = backlog === 'handle' ? this.#finishMerges(boundOf) : [];
     if (merging.length > 0) await Promise.all(merging);
     this.#running.beginStop(backlog);

@@ -1,7 +1,7 @@
 /** Connects a pipeline's operators, or the steps of its definition, to their inputs, threads and feeders, and to a topic's growth. */
 
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { definedSteps, isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { mixerOf } from '../../../core/events/plan/upstream.ts';
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
@@ -23,10 +23,10 @@ import { withOutputRules } from '../streams/feeders/merge-outputs.ts';
 import type { Merges } from '../streams/feeders/merges.ts';
 import { Corrections, contextWith } from '../streams/inputs/corrections.ts';
 import { feedSteps } from '../streams/inputs/feed-steps.ts';
-import { InputGaps } from '../streams/inputs/input-gaps.ts';
 import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { CopyServices } from '../streams/inputs/old-merged-topic.ts';
 import type { DiscardsByPipeline } from '../streams/operators/discards.ts';
+import { InputGaps } from '../streams/operators/input-gaps.ts';
 import { followRetention } from '../streams/operators/input-retention.ts';
 import { makeOperatorRunner } from '../streams/operators/make-operator-runner.ts';
 import type { OperatorRunner } from '../streams/operators/operator-runner.ts';
@@ -124,7 +124,7 @@ export async function makeStreamRunner(
   const gaps = await openGaps(checked, intake, services);
   const countsLate = services.rounds.countsLate(config.storedName);
   // Only a reprocess reads events again.
-  const readsAgain = context.round !== undefined && definedSteps(config) !== null;
+  const readsAgain = context.round !== undefined && checked.operators[0]?.recipe.backfill !== undefined;
   const corrections = readsAgain ? await new Corrections(config, services).read() : { erases: [], edits: [] };
   const ofCorrections = contextWith(corrections, config.storedName);
   const own = { ...context, ...ofCorrections, mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };

@@ -14,6 +14,7 @@ import type { HealthSigns, LackedPast } from '../../base/pipeline-status.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { AddedTables } from './added-tables.ts';
 import type { Backfill } from './backfill.ts';
+import type { BackfillServices } from './computation.ts';
 import { reportEditedCode } from './edited-code.ts';
 import type { FillServices } from './fill.ts';
 import { type BackfillRequest, Refusal, recipeIn } from './request.ts';
@@ -27,6 +28,7 @@ interface BackfillsParts extends Omit<FillServices, 'cleanUp'> {
 export class Backfills {
   readonly added: AddedTables;
   readonly #running: RunningPipelines;
+  readonly #services: BackfillServices;
   /** By the name of their definition. */
   readonly #open = new Map<string, Backfill>();
   readonly #ends = new Map<string, Promise<unknown>>();
@@ -38,6 +40,7 @@ export class Backfills {
 
   constructor(running: RunningPipelines, { follow, backfill, ...services }: BackfillsParts) {
     this.#running = running;
+    this.#services = services;
     this.added = new AddedTables(running, { ...services, cleanUp: (storedName) => this.#cleanUp(storedName) });
     const notedIn = (pipeline: string) => (this.#open.has(pipeline) ? null : this.#notedIn(pipeline));
     const unfinished = new Unfinished(running, { notedIn, backfill });
@@ -59,7 +62,7 @@ export class Backfills {
   async run(table: string, request: BackfillRequest): Promise<BackfillReport> {
     const { name, storedName } = this.#running.configOf(splitTableName(table)[0]);
     const [{ Backfill }] = await Promise.all([import('./backfill.ts'), this.#cleanUp(storedName)]);
-    const backfill = new Backfill(this.#running, table, request);
+    const backfill = new Backfill(this.#running, table, request, this.#services);
     if (request.dryRun === true) return await backfill.preview();
     if (this.#open.get(name)?.isEnding) await this.#ends.get(name);
     if (this.#open.has(name))

@@ -1,9 +1,7 @@
 /**
- * One try to give the added tables of this process's partitions their past (E796).
+ * One try to give the past to the tables that a deploy has added or changed, in this process's partitions (E796).
  *
- *     mark what has returned ─▶ which parts may run? ─▶ read the stored events ─▶ write in pieces, each at a cut (pieces.ts) ─▶ remove the notes
- *
- * The definition stands still only for one piece. Before each, the backfill follows it until little is left to read.
+ *     mark what is outdated ─▶ which parts may run? ─▶ compute them (computation.ts)
  */
 
 import { type AddedPart, addedParts, unionOfParts } from '../../../../core/events/backfill/added-tables.ts';
@@ -11,7 +9,6 @@ import { type Branch, tablesIn } from '../../../../core/events/backfill/branch.t
 import { obstacleOfEdits } from '../../../../core/events/backfill/manual-edits.ts';
 import { commandsFor } from '../../../../core/events/backfill/step-notes.ts';
 import type { Remark } from '../../../../core/events/notices/remarks.ts';
-import type { IsCounted } from '../../../../core/events/results/set-aside.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -20,27 +17,15 @@ import type { LackedPast } from '../../base/pipeline-status.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { catchUp } from '../keys/catch-up.ts';
 import { repeatWithoutRefused } from './compacted-rows.ts';
-import { countedBy } from './counted-letters.ts';
-import { FailedEvents, type OpenLetters } from './failed-events.ts';
+import { type BackfillServices, Computation } from './computation.ts';
+import { FailedEvents } from './failed-events.ts';
 import { type Cut, LiveDefinition } from './live.ts';
 import { canFindOwnKeys, obstacleIn } from './obstacles.ts';
 import { markChanged, markValues } from './outdated-values.ts';
-import { Pieces } from './pieces.ts';
 import { type Plan, planBackfill } from './plan.ts';
-import { Reader } from './reader.ts';
 import { Refusal } from './request.ts';
-import { Shadow } from './shadow.ts';
 
-/** How long the definition stands still for one piece, beside one commit and the events of one short round. */
-const PIECE_MS = 100;
-const SHORT_ROUND_MS = 100;
-/** Each round that is not short doubles what counts as short, up to this. */
-const SHORT_ROUND_MS_MAX = 1600;
-const WAIT_MS = 200;
-
-export interface FillServices {
-  readonly letters: OpenLetters;
-  readonly closeSetAside: (pipeline: string, isCounted: IsCounted) => Promise<void>;
+export interface FillServices extends BackfillServices {
   /** Resolves once the files of earlier backfills are gone. */
   readonly cleanUp: (storedName: string) => Promise<void>;
 }
@@ -59,14 +44,6 @@ interface Watcher {
   readonly marked: Set<string>;
 }
 
-interface Work {
-  readonly live: LiveDefinition;
-  readonly plan: Plan;
-  readonly reader: Reader;
-  readonly shadow: Shadow;
-  readonly failed: FailedEvents;
-}
-
 export class Fill {
   readonly #running: RunningPipelines;
   readonly #pipeline: string;
@@ -74,10 +51,9 @@ export class Fill {
   readonly #watcher: Watcher;
   readonly #ending = sharedAbort();
   #lacking: LackedPast[] = [];
-  #work: Work | null = null;
+  #work: Computation | null = null;
   /** Of the parts that run. */
   #changed: AddedPart['changed'] = [];
-  #isWriting = false;
 
   constructor(running: RunningPipelines, pipeline: string, services: FillServices, watcher: Watcher) {
     this.#running = running;
@@ -92,10 +68,9 @@ export class Fill {
 
   get remark(): Remark | undefined {
     if (this.#work === null) return undefined;
-    const { progress } = this.#work.reader;
-    const share = `it has read ${Math.floor((100 * progress.done) / Math.max(1, progress.total))}% of its events`;
-    const detail = `a backfill gives ${this.#work.plan.report.tables.join(', ')} the past: ${this.#isWriting ? 'it writes the values' : share}`;
-    const [, table] = splitTableName(this.#work.plan.report.tables[0] ?? '');
+    const { progress, phase, plan } = this.#work;
+    const detail = `a backfill gives ${plan.report.tables.join(', ')} the past: ${phase}`;
+    const [, table] = splitTableName(plan.report.tables[0] ?? '');
     return { code: 'backfilling', pipeline: this.#pipeline, table, detail, progress };
   }
 
@@ -127,7 +102,6 @@ export class Fill {
 
   async #fill(live: LiveDefinition): Promise<Outcome> {
     this.#lacking = [];
-    this.#isWriting = false;
     const plan = await this.#plan(live);
     if (plan !== null) await this.#compute(live, plan);
     if (plan !== null) return { type: 'done' };
@@ -181,87 +155,37 @@ export class Fill {
   }
 
   async #compute(live: LiveDefinition, plan: Plan): Promise<void> {
-    const [signal, { log }] = [this.#signal, live.services.seams];
+    const { log } = live.services.seams;
     const tables = plan.report.tables.join(', ');
     await this.#services.cleanUp(live.config.storedName);
     log.info(`a backfill gives ${tables} the past`);
-    const onRedriven = (cause: string): void => this.interrupt(cause);
-    const failed = new FailedEvents(live.name, { letters: this.#services.letters, branch: plan.branch, onRedriven });
-    const shadow = new Shadow(live, plan, {
+    const work: Computation = new Computation(live, plan, this.#services, {
+      command: null,
       skipFailed: true,
-      onSkipped: (id) => failed.onSkipped(id),
-      leavesOut: (result) => failed.hasResult(result),
-      signal,
+      signal: this.#signal,
+      interrupt: (cause) => this.interrupt(cause),
+      onFollowed: (cut) => this.#judgeFailures(live, work, cut),
+      afterPiece: (obstacle) => {
+        if (obstacle !== null && live.isPaused) this.interrupt('its pipeline is paused');
+        // After such an edit, the piece has left out its table. The next try reports why.
+        const edit = obstacleOfEdits(tablesIn(plan.branch.stored), live.sink.intake.store);
+        if (edit !== null) this.interrupt(edit);
+      },
     });
-    const reader = new Reader(live, plan, signal);
-    this.#work = { live, plan, reader, shadow, failed };
-    try {
-      await shadow.open();
-      await this.#writeInPieces(this.#work);
-      log.info(`the backfill of ${tables} is done`);
-      const ofLosses = plan.cutoff === null ? [] : plan.report.warnings;
-      const advice = `So its values are partial. Fix the cause, and run: ${commandsFor(plan.report.tables, live.name)}`;
-      const ofFailures = shadow.warnings.map((text) => (shadow.values.arePartial ? `${text}. ${advice}` : text));
-      for (const text of [...ofFailures, ...ofLosses]) log.warn(`the backfill of ${tables}: ${text}`);
-    } finally {
-      await reader.close();
-      await shadow.close();
-    }
+    this.#work = work;
+    await work.run();
+    log.info(`the backfill of ${tables} is done`);
+    const { warnings, values } = work.shadow;
+    const ofLosses = plan.cutoff === null ? [] : plan.report.warnings;
+    const advice = `So its values are partial. Fix the cause, and run: ${commandsFor(plan.report.tables, live.name)}`;
+    const ofFailures = warnings.map((text) => (values.arePartial ? `${text}. ${advice}` : text));
+    for (const text of [...ofFailures, ...ofLosses]) log.warn(`the backfill of ${tables}: ${text}`);
   }
 
-  async #writeInPieces(work: Work): Promise<void> {
-    const { live, plan, shadow } = work;
-    const { clock } = live.services.seams;
-    const pieces = new Pieces(live, plan, shadow);
-    while (pieces.switched === null || !pieces.hasValues) {
-      const hadEvents = await this.#approach(work);
-      const isWritten = await live.whileStill((cut) => this.#writePiece(work, pieces, cut), this.#signal);
-      if (!pieces.hasValues && (hadEvents || !isWritten))
-        await clock.wait(isWritten ? PIECE_MS : WAIT_MS, this.#signal);
-    }
-    const isCounted = countedBy(live, { plan, ...pieces.switched, uncounted: shadow.uncounted });
-    if ((await this.#services.letters.count(live.name)).setAside > 0)
-      await this.#services.closeSetAside(live.name, isCounted);
-    while (!pieces.isFinished) await live.whileStill((cut) => pieces.write(cut, 0, this.#signal), this.#signal);
-  }
-
-  /** @returns false if it has to wait */
-  async #writePiece(work: Work, pieces: Pieces, cut: Cut): Promise<boolean> {
-    if ((await work.live.obstacleAt(cut, this.#signal)) !== null) {
-      if (work.live.isPaused) this.interrupt('its pipeline is paused');
-      return false;
-    }
-    await this.#follow(work, cut);
-    this.#isWriting = true;
-    await pieces.write(cut, PIECE_MS, this.#signal);
-    // After such an edit, the piece has left out its table. The next try reports why.
-    const edit = obstacleOfEdits(tablesIn(work.plan.branch.stored), work.live.sink.intake.store);
-    if (edit !== null) this.interrupt(edit);
-    this.#signal.throwIfAborted();
-    return true;
-  }
-
-  /** Follows the running definition until little is left. @returns whether there were new events */
-  async #approach(work: Work): Promise<boolean> {
-    const { clock } = work.live.services.seams;
-    const doneBefore = work.reader.progress.done;
-    for (let shortMs = SHORT_ROUND_MS; ; shortMs = Math.min(2 * shortMs, SHORT_ROUND_MS_MAX)) {
-      const cut = await work.live.whileStill((now) => now, this.#signal);
-      const startMs = clock.elapsedMs();
-      await this.#follow(work, cut);
-      if (clock.elapsedMs() - startMs < shortMs) return work.reader.progress.done > doneBefore;
-    }
-  }
-
-  async #follow({ live, reader, shadow, failed }: Work, cut: Cut): Promise<void> {
-    await raceAbort(failed.update(), this.#signal);
-    this.#signal.throwIfAborted();
-    shadow.follow(cut);
-    for await (const events of reader.upTo(cut.positions)) await shadow.apply(events.filter((one) => !failed.has(one)));
-    await shadow.advance(cut.watermarks);
+  async #judgeFailures(live: LiveDefinition, { shadow, failed, switch: { hasBegun } }: Computation, cut: Cut) {
     // With `skip`, no failure leaves a letter, and every table does without such events.
     const skips = live.config.handling.onPoison === 'skip';
-    const refuses = this.#changed.length > 0 && !this.#isWriting;
+    const refuses = this.#changed.length > 0 && !hasBegun;
     if ((skips && !refuses) || !(await failed.hasOwnFailures(this.#signal))) return;
     if (!refuses) return shadow.markAll(cut);
     // The stored values may have counted that event, so they are better than the new ones.

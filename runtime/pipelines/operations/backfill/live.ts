@@ -51,7 +51,7 @@ export class LiveDefinition {
   readonly refusedSteps = new Map<string, string>();
   readonly #running: RunningPipelines;
   readonly #pipeline: Pipeline;
-  readonly #countLetters: BackfillRequest['countLetters'];
+  #countLetters: BackfillRequest['countLetters'];
   readonly #ownShare: boolean;
   /** Null until its partitions were first checked. */
   #assignments: string | null = null;
@@ -140,6 +140,11 @@ export class LiveDefinition {
 
   get #assignmentsNow(): string {
     return JSON.stringify([this.#allPartitions.length, [...this.sink.intake.subscription.assignments()].sort()]);
+  }
+
+  /** From here on, the backfill leaves out what has a dead letter, and is not refused for it. */
+  allowLetters(): void {
+    this.#countLetters = async () => 0;
   }
 
   /** @throws Refusal while it has events that a backfill would count, and that it would get again afterwards */

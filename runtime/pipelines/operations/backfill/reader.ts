@@ -76,9 +76,9 @@ export class Reader {
     const { topic, timeOf = (event) => event.time ?? null } = input;
     this.#editors.set(topic, (stored) => {
       const [event, { offset, timeMs, storedMs, bytes }] = [edits.of(stored.event, topic), stored];
-      return event === stored.event
-        ? stored
-        : { offset, timeMs, storedMs, bytes, event, sortTime: timeOf(event) ?? undefined };
+      if (event === stored.event) return stored;
+      const sortTime = timeOf(event);
+      return { offset, timeMs, storedMs, bytes, event, ...(sortTime !== null && { sortTime }) };
     });
     return { ...input, timeOf: (event) => timeOf(edits.of(event, topic)) };
   }

@@ -2,7 +2,6 @@
 
 import type { BackfillOptions } from '../../../../core/events/backfill/report.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
-import type { IsCounted } from '../../../../core/events/results/set-aside.ts';
 import type { BackfillRecipe } from '../../../../core/hooks/backfill-access.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
@@ -13,8 +12,6 @@ export interface BackfillRequest extends BackfillOptions {
   readonly countLetters?: (pipeline: string) => Promise<number>;
   /** It covers only the partitions of this process. Default: it needs all. */
   readonly ownShare?: boolean;
-  /** Never rejects. */
-  readonly closeLetters?: (pipeline: string, isCounted: IsCounted) => Promise<void>;
 }
 
 /** Its message has the cause and the way out. */

@@ -27,7 +27,6 @@ import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../c
 import { isShared, keysIn } from '../../../../core/events/operators/shared-entries.ts';
 import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
-import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
 import { unfinishedText } from '../../../../core/events/scheduling/decision.ts';
 import { tableLeadsIn } from '../../../../core/events/state/kept-values.ts';
@@ -309,7 +308,7 @@ export class Erasure {
   }
 
   async #noteInStreams(): Promise<void> {
-    const streams = this.#covered().filter(({ config }) => definedSteps(config) !== null);
+    const streams = this.#covered().filter(({ operators }) => operators[0]?.recipe.backfill !== undefined);
     await Promise.all(streams.map(({ config }) => new Corrections(config, this.#options.services).onErase(this.#keys)));
   }
 

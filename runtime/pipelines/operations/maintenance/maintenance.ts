@@ -4,7 +4,6 @@ import type { BackfillReport } from '../../../../core/events/backfill/report.ts'
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
-import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
@@ -155,7 +154,7 @@ export class Maintenance {
 
   async backfill(table: string, request: BackfillRequest): Promise<BackfillReport> {
     await this.#recalling;
-    return await this.backfills.run(table, { ...request, closeLetters: (...args) => this.closeSetAside(...args) });
+    return await this.backfills.run(table, request);
   }
 
   /** For a topic of the event log. See state-moves.ts. */
@@ -373,8 +372,8 @@ export class Maintenance {
     const pipeline = this.#running.named(options.pipeline);
     const { letters, name, intake } = pipeline;
     const services = logsFor(name, this.#running.services);
-    const config = this.#running.checked.pipelines.find((one) => one.config.name === name)?.config;
-    const corrections = config && definedSteps(config) !== null ? new Corrections(config, services) : null;
+    const checked = this.#running.checked.pipelines.find(({ config }) => config.name === name);
+    const corrections = checked?.operators[0]?.recipe.backfill && new Corrections(checked.config, services);
     const { storedName, formerNames } = this.#running.configOf(name);
     const { topics, seams, closing } = services;
     const { signal } = options;
