@@ -355,11 +355,12 @@ export class OperatorHost {
     return { event, steps: [step], isInput: true };
   }
 
-  #discarder(event: CloudEvent, { cause, isExpected }: Discard, at: number) {
+  #discarder(event: CloudEvent, { cause, isExpected, advice }: Discard, at: number) {
     const { name, operator } = this.links[at] as OperatorLink;
     const [table, { timed }] = [this.state.tables[at], operator];
     // A reprocess drops what the first pass has dropped, so that says nothing of the senders' clocks now.
     if (cause === 'too-early' && table?.limits.storedMs != null) return { operator: name, at, isExpected: true };
+    if (advice !== undefined) return { operator: name, at, advice };
     if (cause !== 'late' || isExpected || table === undefined || timed === undefined) return { operator: name, at };
     return { operator: name, at, lateness: this.movers.latenessOf(event, timed, table, this.#nowMs) };
   }

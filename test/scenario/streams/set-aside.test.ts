@@ -172,7 +172,7 @@ t('a late value that a step before keep takes is a letter too, unless its time w
   await open({ handlers: [p] });
   await topology.publish('in', [at(20), at(10), { ...at(15), filledtime: at(15).time }]);
   await redrive();
-  assert.equal([lacking(), await topology.stateOf('p', 'k')], [['join,join,kept,lookup,window'], '20,10,15,']);
+  assert.equal([lacking(), await topology.stateOf('p', 'k')], [['join,join,kept,lookup'], '20,10,15,']);
   await topology.reprocess('p', { countLate: true });
   await topology.catchUp('p');
   assert.equal([lacking(), await topology.stateOf('p', 'k')], [[], '10,15,20,']);

@@ -52,7 +52,7 @@ export class Discards {
       const by = chain.steps.isOfStream(at) ? `step ${stepName}` : `operator ${operator}`;
       this.#discarders[at] = by;
       this.#advice[at] = advice;
-      const late = advice === undefined ? lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs()) : undefined;
+      const late = lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs());
       const subject = `${by} ${name} ${late?.reason}`;
       const logged = late ? this.#loggedLate : this.#logged;
       if (logged.has(subject)) continue;
