@@ -26,6 +26,9 @@ export interface EntryPage {
   readonly next: EntryPlace | null;
 }
 
+/** A savepoint of each table. */
+export type Savepoints = Savepoint | readonly Savepoint[];
+
 export class PartitionState {
   readonly partition: number;
   /** Indexed by the operator's position in the pipeline. */
@@ -65,16 +68,19 @@ export class PartitionState {
    * savepoint is restored
    */
   savepoint(): () => void {
-    const only = this.tables.length === 1 ? this.tables[0] : undefined;
-    // Each event takes one, and a definition has one table.
-    if (only !== undefined) {
-      const savepoint = only.savepoint();
-      return () => only.undoTo(savepoint);
-    }
-    const savepoints: readonly Savepoint[] = this.tables.map((table) => table.savepoint());
-    return () => {
-      for (const [index, table] of this.tables.entries()) table.undoTo(savepoints[index] ?? 0);
-    };
+    const savepoints = this.savepoints();
+    return () => this.undoTo(savepoints);
+  }
+
+  /** Like `savepoint`, but for `undoTo`. Each event takes them, and a stream has one table, so that makes no object. */
+  savepoints(): Savepoints {
+    const { tables } = this;
+    return tables.length === 1 ? (tables[0] as StateTable).savepoint() : tables.map((table) => table.savepoint());
+  }
+
+  undoTo(savepoints: Savepoints): void {
+    const each = (this.tables.length === 1 ? [savepoints] : savepoints) as readonly Savepoint[];
+    for (const [index, table] of this.tables.entries()) table.undoTo(each[index] as Savepoint);
   }
 
   /** See `StateTable.isExact`. */

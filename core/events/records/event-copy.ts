@@ -36,7 +36,7 @@ function copyEvent(event: CloudEvent): CloudEvent | null {
 }
 
 /** Null for what JSON would change. The log refuses data of more than a few levels before it comes here. */
-function copyJson(value: object): object | null {
+export function copyJson(value: object): object | null {
   const isList = Array.isArray(value);
   if (Object.getPrototypeOf(value) !== (isList ? Array.prototype : Object.prototype)) return null;
   const copy: Record<string, unknown> | unknown[] = isList ? [...value] : { ...value };

@@ -1,8 +1,10 @@
 /** What the cursors of all ranges of bytes share: they find a record's key, time and value, and give it a cause that is built on demand. */
 
 import type { Delivery } from '../contracts.ts';
+import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { Cause } from './cause.ts';
+import { copyJson } from './event-copy.ts';
 import { eventIn, jsonValueIn, type RecordOrigin } from './event-reader.ts';
 import type { HeaderPattern } from './header-pattern.ts';
 import { RANGE_KEYS } from './known-keys.ts';
@@ -21,7 +23,7 @@ export interface MatchedHeaders {
   readonly isTimeFilled: boolean;
 }
 
-const NO_CAUSE = null as unknown as Cause;
+const NO_CAUSE = null as unknown as RecordCause;
 
 export abstract class RecordCursor implements RangeCursor {
   isPlain = false;
@@ -52,12 +54,14 @@ export abstract class RecordCursor implements RangeCursor {
     this.offset = record.offset;
     this.isPlain = false;
     if (pattern === null || !pattern.isPlain || Number.isNaN(timeMs)) return;
-    this.value = jsonValueIn(record);
+    const cause = new RecordCause(record, place, pattern, isTimeFilled);
+    // If a step has needed the last event, one will probably need this one too. A copy of its data costs less than a second parse.
+    this.value = (this.cause?.isEventUsed ? cause.copyOfData() : undefined) ?? jsonValueIn(record);
     if (this.value === undefined) return;
     const { body, keyEnd, keySize } = record;
     this.timeMs = timeMs;
     this.key = keySize < 0 ? '' : RANGE_KEYS.at(body.bytes, keyEnd - keySize, keyEnd);
-    this.cause = new RecordCause(record, place, pattern, isTimeFilled);
+    this.cause = cause;
     this.isPlain = true;
   }
 }
@@ -65,6 +69,7 @@ export abstract class RecordCursor implements RangeCursor {
 class RecordCause implements Cause {
   readonly isTimeFilled: boolean;
   readonly isPartial = false;
+  isEventUsed = false;
   readonly #record: RecordView;
   readonly #place: RecordOrigin;
   readonly #pattern: HeaderPattern;
@@ -92,7 +97,17 @@ class RecordCause implements Cause {
   }
 
   get event(): CloudEvent {
+    this.isEventUsed = true;
     this.#event ??= eventIn(this.#record, this.#place, RANGE_KEYS);
     return this.#event;
+  }
+
+  /** Builds its event. Undefined unless that is written as the same record again, and has JSON that can be copied. */
+  copyOfData(): unknown {
+    const event = eventIn(this.#record, this.#place, RANGE_KEYS);
+    const { data } = event;
+    this.#event = event;
+    if (RECORD in event) return undefined;
+    return typeof data === 'object' && data !== null ? (copyJson(data) ?? undefined) : data;
   }
 }

@@ -56,7 +56,7 @@ export class Emissions implements CommitPart {
     const nowMs = this.#clock.now();
     const present = { nowMs, futureMs: nowMs + DEFAULT_AHEAD_MS };
     const deliveries = causes.map(({ delivery }) => delivery);
-    const inputTimes = batchOf(commit)?.inputTimes ?? timesIn(withoutRanges(deliveries));
+    const inputTimes = batchOf(commit)?.inputTimes ?? withoutRanges(deliveries).map(timeMsOf);
     const [inputs, originOf] = [spanOf(inputTimes, nowMs), originsIn(deliveries)];
     const call = callOf(commit, causes[0], inputTimes);
     for (const emitted of noted) {
@@ -97,10 +97,8 @@ function callOf(commit: Commit, first: PendingEvent | undefined, causeTimes: Ite
 }
 
 /** NaN stands for an event without a time. */
-export function timesIn(inputs: readonly Delivery[]): readonly number[] {
-  return inputs.map(
-    (one) => (one instanceof OpenedEvent ? one.eventMs : undefined) ?? eventTimeMs(one.event, Number.NaN),
-  );
+export function timeMsOf(input: Delivery): number {
+  return (input instanceof OpenedEvent ? input.eventMs : undefined) ?? eventTimeMs(input.event, Number.NaN);
 }
 
 function spanOf(times: Iterable<number>, nowMs: number) {

@@ -20,7 +20,7 @@ import { placeOfKey } from '../../../../core/events/state/kept-values.ts';
 import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
 import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
 import type { LoggedChanges } from '../tables/table-checkpoints.ts';
-import { type BatchOutput, encodeKept, inputTimesOf } from './batch-output.ts';
+import { type BatchOutput, encodeKept } from './batch-output.ts';
 import { effectsOf, type GivenUpEvents, runAlone } from './failed-events.ts';
 import type { BatchSize } from './gathering.ts';
 import type { StageResult } from './handler-stage.ts';
@@ -74,7 +74,7 @@ export class BatchOutcomes {
         describe: (error) => this.#describe(error, emitted),
         call: result.events?.length ? call : undefined,
         discarded,
-        inputTimes: output.inputTimes ?? inputTimesOf(output),
+        inputTimes: output.inputTimes,
         changes,
         kept,
         staged,

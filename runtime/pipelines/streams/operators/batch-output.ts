@@ -7,7 +7,6 @@ import type { KeptChanges } from '../../../../core/events/results/kept-changes.t
 import type { Reply } from '../../../../core/events/results/reply.ts';
 import { OperatorError, type OperatorLink, type PlacedDiscard } from '../../../../core/hooks/operator-host.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { timesIn } from '../../event-path/commit/emissions.ts';
 import type { PlacedResult, SetAsideValue } from './bad-results.ts';
 import type { NotedResults } from './refused-results.ts';
 
@@ -16,7 +15,7 @@ const KEY_CHARS_MAX = 200;
 
 export interface BatchOutput {
   readonly discards: PlacedDiscard[];
-  /** The events that are applied or given up. From a worker thread, they may be ranges. */
+  /** The events that are applied or given up. Those of a stream may be ranges. */
   readonly events: Delivery[];
   readonly inputs: number[];
   readonly stepCounts: number[];
@@ -69,11 +68,6 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
 /** Its outputs and changed keys, which `changesMax` bounds. */
 export function sizeOf({ changedKeys, emitted, kept, passed, discards, badResults }: BatchOutput): number {
   return changedKeys + (kept?.records ?? 0) + emitted.length + passed.length + discards.length + badResults.length;
-}
-
-/** See `OperatorBatch.inputTimes`. Call it only where the events are decoded. */
-export function inputTimesOf({ events, emitted }: BatchOutput): Float64Array | undefined {
-  return emitted.length === 0 ? undefined : new Float64Array(timesIn(events.filter(({ offset }) => offset >= 0)));
 }
 
 /** See `KeptBatch.encode`. A value that cannot be kept fails alone. */

@@ -44,7 +44,7 @@ export class ReplayClock {
     this.#options = options;
   }
 
-  static from({ roundMs, judgesIdle, isStamped }: ReplayFacts): Pick<ReplayClock, 'beforeEvent'> {
+  static from({ roundMs, judgesIdle, isStamped }: ReplayFacts): Pick<ReplayClock, 'beforeEvent' | 'beforeRecord'> {
     const clock = new ReplayClock({
       roundMs,
       rewind: {
@@ -78,6 +78,13 @@ export class ReplayClock {
     const isReplayed = storedMs !== null && dueMs <= roundMs;
     const isOutside = this.#judgesIdle && !event.source.startsWith('/pipelines/');
     setLimits(state, isReplayed ? { storedMs: dueMs, arrivedMs: isOutside ? dueMs : null } : UNKNOWN);
+  }
+
+  /** Like `beforeEvent`, for a plain record of the event log. @returns false if that needs its event */
+  beforeRecord(writtenMs: number, state: PartitionState): boolean {
+    if (writtenMs <= this.#options.roundMs) return false;
+    setLimits(state, UNKNOWN);
+    return true;
   }
 
   /** @param isQuiet  it has no backlog @returns whether its silence counts */

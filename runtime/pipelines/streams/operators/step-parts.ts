@@ -1,6 +1,5 @@
 /** What running the operators takes, on any thread. */
 
-import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { BusyThread } from '../../../../core/events/notices/busy-thread.ts';
 import type { OperatorHost, OperatorLink } from '../../../../core/hooks/operator-host.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -30,9 +29,9 @@ export interface StepParts {
   readonly hasTimeline: () => boolean;
   /** Null without `window` and `join`. */
   readonly clocks: Pick<HeldClocks, 'beforeEvent' | 'onApplied' | 'tickAfter' | 'giveWay'> | null;
-  readonly replayClock: Pick<ReplayClock, 'beforeEvent'> | null;
-  /** A worker thread notes each event, in case that ends it. */
-  readonly onEvent?: (delivery: Delivery) => void;
+  readonly replayClock: Pick<ReplayClock, 'beforeEvent' | 'beforeRecord'> | null;
+  /** A worker thread notes each event, in case that ends it. See `suspectOf`. */
+  readonly onEvent?: (suspect: number) => void;
   /** Only for a definition that could move to worker threads. */
   readonly busy?: BusyThread | undefined;
   /** Handles what passes the last operator; null: it goes to the topic `to`. */

@@ -9,7 +9,7 @@ import { type Failure, failureOf } from '../../../../core/events/results/failure
 import type { KeptChange, KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import { OperatorError, type OperatorLink } from '../../../../core/hooks/operator-host.ts';
 import type { PlacedResult, SetAsideValue } from '../operators/bad-results.ts';
-import { type BatchOutput, inputTimesOf } from '../operators/batch-output.ts';
+import type { BatchOutput } from '../operators/batch-output.ts';
 import { plainThrowOf, throwIn } from '../operators/step-reports.ts';
 import { errorOf, receiveEvents, type SentEvents, sendEvents } from './sent-events.ts';
 
@@ -48,7 +48,7 @@ export function sendOutput(output: BatchOutput, encoded: KeptChanges | undefined
     ...plain,
     hasState: states.size > 0,
     hasResults: (results?.outputs.length ?? 0) > 0,
-    inputTimes: inputTimesOf(output),
+    inputTimes: output.inputTimes,
     emitted: sendEvents(emitted),
     badResults: sendEvents(
       badResults.map(

@@ -9,7 +9,7 @@ import type { KeySelection } from '../../../../core/events/envelope/key-selectio
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { NamePage, TableEdit, TableEntries } from '../../../../core/events/operators/table-edit.ts';
 import { suspectOf } from '../../../../core/events/operators/thread-suspects.ts';
-import { countIn, EventRange, firstIn } from '../../../../core/events/records/event-range.ts';
+import { countIn, firstIn, partOf } from '../../../../core/events/records/event-range.ts';
 import type { InspectedItem } from '../../../../core/hooks/operator.ts';
 import type { Prepared } from '../../../../core/hooks/step-calls.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
@@ -252,8 +252,4 @@ function resultOf(
   for (const [input, count] of done.entries()) if (count > 0) output.events.push(partOf(eventsOf(input), 0, count));
   const named = failed.map((one) => ({ ...one, delivery: firstIn(partOf(eventsOf(one.input), one.at, one.at + 1)) }));
   return { done, failed: named, discarded, output };
-}
-
-function partOf(events: Delivery, from: number, to: number): Delivery {
-  return events instanceof EventRange ? events.slice(from, to) : events;
 }

@@ -4,7 +4,7 @@
  */
 
 import type { FollowNotices, NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
-import { suspectNamed, suspectOf, TICK_SUSPECT } from '../../../../core/events/operators/thread-suspects.ts';
+import { suspectNamed, TICK_SUSPECT } from '../../../../core/events/operators/thread-suspects.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import { FREE } from '../../../../core/events/time/held-partition.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
@@ -109,8 +109,11 @@ export class Surroundings {
           this.reports.push({ type: 'bug', message: error.message, stack: error.stack });
         return error instanceof InvariantViolation;
       },
-      replayClock: { beforeEvent: (delivery, state) => this.#replayClock?.beforeEvent(delivery, state) },
-      onEvent: (delivery) => (this.#event = suspectOf(delivery)),
+      replayClock: {
+        beforeEvent: (delivery, state) => this.#replayClock?.beforeEvent(delivery, state),
+        beforeRecord: (writtenMs, state) => this.#replayClock?.beforeRecord(writtenMs, state) ?? true,
+      },
+      onEvent: (suspect) => (this.#event = suspect),
       clocks: this.#clocks(firstClock),
     };
   }
@@ -134,10 +137,11 @@ export class Surroundings {
 
   /** Notes each call in shared memory, and fails those that have ended earlier threads. */
   watching(operator: Operator): Operator {
-    const { tick } = operator;
+    const { tick, read } = operator;
     return {
       ...operator,
       apply: (event, scope) => this.#around(scope.partition, this.#event, () => operator.apply(event, scope)),
+      ...(read && { read: (record, scope) => this.#around(scope.partition, this.#event, () => read(record, scope)) }),
       ...(tick && { tick: (scope) => this.#around(scope.partition, TICK_SUSPECT, () => tick(scope)) }),
     };
   }
