@@ -18,12 +18,22 @@ export interface Cause {
   readonly isPartial: boolean;
   /** Always the same object. Never change it. */
   readonly event: CloudEvent;
+  /** Like `event`, but it may lack the data and the record, so it costs far less. */
+  readonly attributes: CloudEvent;
 }
 
 /** For an event that is decoded already. */
 export function causeOf(event: CloudEvent): Cause {
   const { id, source, time, partial } = event;
-  return { id, source, time, isTimeFilled: hasFilledTime(event), isPartial: partial === true, event };
+  return {
+    id,
+    source,
+    time,
+    isTimeFilled: hasFilledTime(event),
+    isPartial: partial === true,
+    event,
+    attributes: event,
+  };
 }
 
 /** What the steps need of an ordinary record. */

@@ -5,7 +5,7 @@ import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { Cause } from './cause.ts';
 import { copyJson } from './event-copy.ts';
-import { eventIn, jsonValueIn, type RecordOrigin } from './event-reader.ts';
+import { eventIn, jsonValueIn, patternOf, type RecordOrigin } from './event-reader.ts';
 import type { HeaderPattern } from './header-pattern.ts';
 import { RANGE_KEYS } from './known-keys.ts';
 import type { RangeCursor } from './range-cursor.ts';
@@ -40,8 +40,15 @@ export abstract class RecordCursor implements RangeCursor {
   abstract next(): boolean;
   abstract delivery(): Delivery;
 
-  /** @param timeMs  NaN if its headers have no valid time */
-  protected moveTo(
+  protected moveTo(record: RecordView, place: StoredPlace): void {
+    const { bytes, known } = record.body;
+    const pattern = patternOf(record);
+    const isTimeFilled = pattern?.hasMatchedFilledTime(known.words) === true;
+    this.moveToMatched(record, place, { pattern, isTimeFilled }, pattern?.matchedTimeMs(bytes) ?? Number.NaN);
+  }
+
+  /** For a record whose headers are compared already. @param timeMs  NaN if they have no valid time */
+  protected moveToMatched(
     record: RecordView,
     place: StoredPlace,
     { pattern, isTimeFilled }: MatchedHeaders,
@@ -75,6 +82,7 @@ class RecordCause implements Cause {
   readonly #pattern: HeaderPattern;
   #id: string | undefined;
   #event: CloudEvent | undefined;
+  #attributes: CloudEvent | undefined;
 
   constructor(record: RecordView, place: RecordOrigin, pattern: HeaderPattern, isTimeFilled: boolean) {
     this.isTimeFilled = isTimeFilled;
@@ -100,6 +108,15 @@ class RecordCause implements Cause {
     this.isEventUsed = true;
     this.#event ??= eventIn(this.#record, this.#place, RANGE_KEYS);
     return this.#event;
+  }
+
+  get attributes(): CloudEvent {
+    if (this.#attributes === undefined) {
+      // The pattern knows only the record that has matched last.
+      const read = this.#pattern.matches(this.#record) ? this.#pattern.read(this.#record, RANGE_KEYS) : null;
+      this.#attributes = (read as CloudEvent | null) ?? this.event;
+    }
+    return this.#attributes;
   }
 
   /** Builds its event. Undefined unless that is written as the same record again, and has JSON that can be copied. */

@@ -33,7 +33,7 @@ export const dedupe = {
         const checkPartition = partitionCheck(log, 'key and identity', 'duplicates pass');
         const warnAbsent = warnOnce(log);
         const isNew = (item: Item, node: StepNode): boolean => {
-          const own = identityOf === null ? [item.cause.source, item.id] : identityOf(item.value, contextOf(item));
+          const own = identityOf === null ? [item.origin.source, item.id] : identityOf(item.value, contextOf(item));
           checkStorable(own ?? null, 'by');
           if (asKey(own) === null) {
             warnAbsent(`by has returned nothing for event ${item.id}: such values pass without a check for duplicates`);
@@ -45,7 +45,7 @@ export const dedupe = {
           const digest = twins === null ? undefined : digestOf(item);
           if (!duplicates.add(identity, item.timeMs, node, digest)) return false;
           const isKnown = (id: string) =>
-            duplicates.has(identityIn(item, [item.cause.source, id]), item.timeMs, node, digest);
+            duplicates.has(identityIn(item, [item.origin.source, id]), item.timeMs, node, digest);
           return digest === undefined || !twins?.hasOne(item.id, isKnown);
         };
         return {

@@ -3,10 +3,12 @@
  * event, because those would outlast several collections while they wait for their commit.
  */
 
+import type { BatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { VarintReader } from '../../../../core/events/batch-bytes/varint-reader.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { EventRange, OpenedEvent, type RangePlace } from '../../../../core/events/records/event-range.ts';
 import { eventIn } from '../../../../core/events/records/event-reader.ts';
+import { KnownHeaders } from '../../../../core/events/records/known-headers.ts';
 import { RANGE_KEYS } from '../../../../core/events/records/known-keys.ts';
 import type { RangeCursor } from '../../../../core/events/records/range-cursor.ts';
 import { type MatchedHeaders, RecordCursor, type StoredPlace } from '../../../../core/events/records/record-cursor.ts';
@@ -29,8 +31,23 @@ interface OrderedRecords {
   readonly kinds: readonly RecordKind[];
   /** Where its record begins in its batch. */
   readonly begins: readonly number[];
-  /** The `time` of its event. */
+  /** The `time` of its event. Empty on a worker thread, which compares the headers itself. */
   readonly timesMs: readonly number[];
+}
+
+/** A range as plain data, for a worker thread. */
+export interface SentOrderedRange {
+  readonly offset: number;
+  /** What it has of each stored batch. */
+  readonly batches: readonly SentBatch[];
+  /** For each event: the index of its batch, and where its record begins in there. */
+  readonly indexes: readonly number[];
+  readonly begins: readonly number[];
+}
+
+interface SentBatch extends Pick<RecordKind, 'topic' | 'topicId' | 'partition' | 'ordered'> {
+  readonly header: BatchHeader;
+  readonly bytes: Uint8Array;
 }
 
 /** The one partition that the steps see. */
@@ -80,12 +97,43 @@ function rangeOf(events: readonly MergedEvent[], from: number, number: number, p
   return new OrderedRange(number, { kinds, begins, timesMs });
 }
 
-class OrderedRange extends EventRange {
+export class OrderedRange extends EventRange {
   readonly records: OrderedRecords;
 
   constructor(offset: number, records: OrderedRecords) {
     super((records.kinds[0] as RecordKind).ordered, offset, records.kinds.length);
     this.records = records;
+  }
+
+  static received({ offset, batches, indexes, begins }: SentOrderedRange): OrderedRange {
+    const kinds = batches.map(({ header, bytes: sent, ...place }): RecordKind => {
+      const bytes = Buffer.from(sent.buffer);
+      const body = { bytes, header, known: new KnownHeaders(bytes) };
+      return { ...place, pattern: null, isTimeFilled: false, body, reader: new VarintReader(bytes, 0, bytes.length) };
+    });
+    return new OrderedRange(offset, { kinds: indexes.map((index) => kinds[index] as RecordKind), begins, timesMs: [] });
+  }
+
+  /** It copies the bytes, because a view would take all of its fetch along. A partition keeps its order, so its records rise. */
+  toSend(): SentOrderedRange {
+    const parts = new Map<BatchBody, { kind: RecordKind; index: number; first: number; last: number }>();
+    const [indexes, begins]: [number[], number[]] = [[], []];
+    for (const [at, kind] of this.records.kinds.entries()) {
+      const begin = this.records.begins[at] as number;
+      const part = parts.get(kind.body) ?? { kind, index: parts.size, first: begin, last: begin };
+      parts.set(kind.body, part);
+      part.last = begin;
+      indexes.push(part.index);
+      begins.push(begin - part.first);
+    }
+    const batches = Array.from(
+      parts.values(),
+      ({ kind: { topic, topicId, partition, ordered, body }, first, last }) => {
+        const bytes = new Uint8Array(body.bytes.subarray(first, recordAt(body, last).end));
+        return { topic, topicId, partition, ordered, header: body.header, bytes };
+      },
+    );
+    return { offset: this.offset, batches, indexes, begins };
   }
 
   get next(): number {
@@ -119,7 +167,6 @@ class OrderedRange extends EventRange {
   }
 }
 
-/** The merge has compared the headers already. */
 class OrderedCursor extends RecordCursor {
   readonly #range: OrderedRange;
   #at = -1;
@@ -136,7 +183,9 @@ class OrderedCursor extends RecordCursor {
     const kind = kinds[at] as RecordKind;
     this.#at = at;
     kind.reader.at = begins[at] as number;
-    this.moveTo(new RecordView(kind.body, kind.reader), kind, kind, timesMs[at] as number);
+    const record = new RecordView(kind.body, kind.reader);
+    if (timesMs.length === 0) this.moveTo(record, kind);
+    else this.moveToMatched(record, kind, kind, timesMs[at] as number);
     return true;
   }
 

@@ -1,4 +1,4 @@
-/** Events and errors between threads. Stored ranges cross as their bytes, and other events as JSON, which is quicker than a clone. */
+/** Events and errors between threads. Ranges of bytes cross as they are, and other events as JSON, which is quicker than a clone. */
 
 import { deserialize, serialize } from 'node:v8';
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -8,6 +8,7 @@ import { survivesJson } from '../../../../core/events/operators/state-values.ts'
 import { DeliveredRange, eventsIn, type RangePlace } from '../../../../core/events/records/event-range.ts';
 import { StoredRange, type StoredRecords } from '../../../../core/events/records/stored-range.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
+import { OrderedRange, type SentOrderedRange } from '../inputs/ordered-range.ts';
 
 interface Holder {
   readonly event: { readonly data?: unknown };
@@ -49,9 +50,12 @@ export function specialBytesOf(data: unknown): Uint8Array | null {
 }
 
 export type SentInput =
-  SentEvents | (Omit<StoredRecords, 'bytes'> & { readonly place: RangePlace; readonly bytes: Uint8Array });
+  | SentEvents
+  | SentOrderedRange
+  | (Omit<StoredRecords, 'bytes'> & { readonly place: RangePlace; readonly bytes: Uint8Array });
 
 export function sendInput(input: Delivery): SentInput {
+  if (input instanceof OrderedRange) return input.toSend();
   if (!(input instanceof StoredRange)) return sendEvents(eventsIn(input));
   const { topic, partition, assignment, topicId, records } = input;
   // A view would take all of its fetch along.
@@ -59,6 +63,7 @@ export function sendInput(input: Delivery): SentInput {
 }
 
 export function receiveInput(sent: SentInput): Delivery {
+  if ('batches' in sent) return OrderedRange.received(sent);
   if ('place' in sent) return new StoredRange(sent.place, { ...sent, bytes: Buffer.from(sent.bytes.buffer) });
   const deliveries = receiveEvents<Delivery>(sent);
   return deliveries.length === 1 ? (deliveries[0] as Delivery) : new DeliveredRange(deliveries);

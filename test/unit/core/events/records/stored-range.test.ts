@@ -122,8 +122,13 @@ t('a cursor finds in a plain record what the general reader finds', () => {
       assert.equal([cursor.offset, cursor.writtenMs, cursor.delivery().event], [offset, timeMs, event], `seed ${seed}`);
       if (!cursor.isPlain) continue;
       if (prng.chance(0.3)) continue;
-      const { id, time, isTimeFilled, isPartial, event: built } = cursor.cause;
-      assert.equal({ id, time, isTimeFilled, isPartial, event: built }, causeOf(event), `seed ${seed}`);
+      const { id, source, time, isTimeFilled, isPartial, attributes, event: built } = cursor.cause;
+      assert.equal(
+        { id, source, time, isTimeFilled, isPartial, event: built, attributes: built },
+        causeOf(event),
+        `seed ${seed}`,
+      );
+      assert.equal(Object.entries({ ...attributes, data: 0 }), Object.entries({ ...event, data: 0 }), `seed ${seed}`);
       const expected = [event.partitionkey ?? '', Date.parse(event.time ?? ''), event.data];
       assert.equal([cursor.key, cursor.timeMs, cursor.value], expected, `seed ${seed}`);
       assert.ok(typeof built.data !== 'object' || built.data === null || built.data !== cursor.value);
