@@ -20,6 +20,11 @@ export function operatorCacheBytes(): number | null {
   return Number(process.env.TK_TEST_OPERATOR_CACHE_BYTES) || null;
 }
 
+/** Where a test topology has its stores, if a test wants them on disk. */
+export function topologyStoreDirectory(): string | null {
+  return process.env.TK_TEST_STORE_DIRECTORY ?? null;
+}
+
 /** Call it wherever a violation is caught. Otherwise a test could pass, because the product has recovered. */
 export function reportToTests(violation: InvariantViolation): void {
   const file = process.env[VIOLATIONS_FILE_VARIABLE];

@@ -55,6 +55,7 @@ import type { Seams } from '../events/shared/seams.ts';
 import { parentsOf } from '../events/shared/znodes.ts';
 import type { ConsumeBatch, ConsumeOptions, ConsumeResult, ConsumerOptions, ConsumeWork } from '../events/topics.ts';
 import { checkConsume, consume, OpenConsumers, openBrokerGroups } from '../events/topics.ts';
+import { topologyStoreDirectory } from '../kit/test-checks.ts';
 import type { Config } from '../pipelines/base/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../pipelines/base/pipeline-status.ts';
 import { checkCall } from '../pipelines/call-options.ts';
@@ -195,6 +196,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       eventLog,
       brokerGroups: async (own, signal) => openBrokerGroups(withChildren(znodes), own, signal),
       localTopics: eventLog.localTopics(),
+      storeDirectory: topologyStoreDirectory(),
       seams,
       onPublished: (topic, events) => {
         record.take(topic, events, clock.elapsedMs() - startMs);

@@ -12,7 +12,7 @@ import { DRAWS, type Draw, drawStory } from './tables/draw.ts';
 import { EXCUSES, hasCompleteInputs } from './tables/judge.ts';
 import { play, type Stage } from './tables/play.ts';
 import { shrink } from './tables/shrink.ts';
-import { AppStage, KitStage, SITES } from './tables/stages.ts';
+import { AppStage, DiskStage, KitStage, SITES } from './tables/stages.ts';
 import { type Story, tell } from './tables/story.ts';
 
 const t = suite('right tables', { timeoutMs: 1_700_000 });
@@ -20,7 +20,7 @@ const { STORY, SEED, SEEDS, FROM = 1, SITES: places, DRAWS: named = 'all' } = pr
 const allowed: readonly Draw[] = named === 'all' ? DRAWS : DRAWS.filter((draw) => named.split(',').includes(draw));
 const isUsual = (STORY ?? SEED ?? SEEDS) === undefined;
 /** A real app costs ten times as much for each seed, so it gets more than the usual one only if you ask for it. */
-const sites = places?.split(',') ?? ['kit', ...(isUsual ? SITES : [])];
+const sites = places?.split(',') ?? ['kit', ...(isUsual ? ['disk', ...SITES] : [])];
 const FAILURES = fileURLToPath(new URL('../../failed-stories', import.meta.url));
 /** Shrinking costs as much as some dozen seeds. */
 const SHRUNK_MAX = Number(process.env.SHRINK ?? 2);
@@ -96,6 +96,16 @@ if (sites.includes('kit'))
       seedsOr(FEW_SEEDS),
       (seed) => drawStory(seed, allowed),
       (story) => new KitStage(story),
+    );
+  });
+
+if (sites.includes('disk'))
+  t('so it does with nearly all of its state on disk', async () => {
+    process.env.TK_TEST_OPERATOR_CACHE_BYTES = '200';
+    await assertRight(
+      seedsOr(FEW_SEEDS.slice(0, 6)),
+      (seed) => drawStory(seed, allowed),
+      (story) => new DiskStage(story),
     );
   });
 

@@ -52,7 +52,8 @@ export class KitStage implements Stage {
   }
 
   async deploy(tables: readonly Table[]): Promise<void> {
-    await this.close();
+    await this.#topology?.close();
+    this.#topology = undefined;
     const own = this.#story.isConfigured ? { pipelines: tables.map(pipelineOf) } : { handlers: [definitionOf(tables)] };
     this.#topology = await testTopology({
       ...own,
@@ -89,6 +90,21 @@ export class KitStage implements Stage {
   async close(): Promise<void> {
     await this.#topology?.close();
     this.#topology = undefined;
+  }
+}
+
+/** The kit with its stores in files. It costs less than a real app, and takes the stories that need a clock too. */
+export class DiskStage extends KitStage {
+  readonly #directory = makeTemporaryDirectory('tables');
+
+  override async deploy(tables: readonly Table[]): Promise<void> {
+    process.env.TK_TEST_STORE_DIRECTORY = this.#directory.path;
+    await super.deploy(tables).finally(() => delete process.env.TK_TEST_STORE_DIRECTORY);
+  }
+
+  override async close(): Promise<void> {
+    await super.close();
+    this.#directory.remove();
   }
 }
 
