@@ -35,7 +35,9 @@ export class TableCopy {
 
   /** @param value  undefined deletes the key */
   set(key: string, value: unknown, { isStored }: { readonly isStored: boolean }): void {
-    this.#store.set(this.#prefix + key, value === undefined ? null : (JSON.stringify(value) ?? 'null'));
+    const text = value === undefined ? null : (JSON.stringify(value) ?? 'null');
+    const name = this.#prefix + key;
+    if (isStored || text === null || !this.#store.add(name, text)) this.#store.set(name, text);
     const growth = Number(value !== undefined) - Number(isStored);
     this.size += growth;
     if (growth !== 0 && this.parts !== undefined) this.parts.of(key).entries += growth;

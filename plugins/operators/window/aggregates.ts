@@ -9,14 +9,13 @@
 
 import { checked, number, object, oneOf, optional, text, type ValuesOf } from 'threadkeeper/plugin';
 import { asNumber } from '../../../core/events/envelope/parts.ts';
+import { LISTS_BYTES_MAX } from '../../../core/events/state/kept-values.ts';
 import { DISTINCT, distinctPiece } from './distinct.ts';
 import { percentile } from './percentile.ts';
 import type { Pieces } from './pieces.ts';
 import type { Aggregate } from './spilling.ts';
 import type { TimedValue } from './windows.ts';
 
-/** A window is one record of the state, which has 1 MiB by default. */
-const COLLECTED_BYTES_MAX = 900_000;
 /** Stored layouts have this `max` in each rule that does not use it. Another would count as a change of the window. */
 const UNUSED_MAX = 100;
 
@@ -122,14 +121,6 @@ const MEAN: Aggregate = {
     state === null ? null : (state as readonly [number, number])[0] / (state as readonly [number, number])[1],
 };
 
-function collecting(max: number): Aggregate {
-  const merge = (a: unknown, b: unknown): unknown => {
-    const [left, right] = [(a ?? []) as readonly unknown[], (b ?? []) as readonly unknown[]];
-    return left.length >= max ? left : [...left, ...right].slice(0, max);
-  };
-  return { add: (before, value) => merge(before, [value]), merge, result: (state) => state ?? [] };
-}
-
 /** Measuring a whole list for each new value would cost far more than copying it. */
 const LIST_BYTES = new WeakMap<readonly unknown[], number>();
 
@@ -137,20 +128,32 @@ function listBytesOf(list: readonly unknown[]): number {
   return LIST_BYTES.get(list) ?? Buffer.byteLength(JSON.stringify(list)) - 1;
 }
 
-const COLLECT_ALL: Aggregate = {
-  add: (before, value, _timeMs, pieces) => COLLECT_ALL.merge(before, [value], pieces),
-  merge(a, b) {
-    const [left, right] = [(a ?? []) as readonly unknown[], (b ?? []) as readonly unknown[]];
-    const [all, bytes] = [left.concat(right), listBytesOf(left) + listBytesOf(right)];
-    if (bytes > COLLECTED_BYTES_MAX)
+/** @param max  null for all values */
+function collecting(max: number | null, bytesMax: number): Aggregate {
+  const merge = (a: unknown, b: unknown): unknown => {
+    const [left, given] = [(a ?? []) as readonly unknown[], (b ?? []) as readonly unknown[]];
+    if (max !== null && left.length >= max) return left;
+    const right = max === null || left.length + given.length <= max ? given : given.slice(0, max - left.length);
+    const all = left.concat(right);
+    if (bytesMax === Infinity) return all;
+    const bytes = listBytesOf(left) + listBytesOf(right);
+    if (bytes > bytesMax)
       throw new RangeError(
-        `the ${all.length} values of collect do not fit the state, which takes ${COLLECTED_BYTES_MAX} bytes of them for a window. Set max to list only the first ones, or use shorter windows`,
+        `the ${all.length} values of collect do not fit the state, which takes ${bytesMax} bytes of them for a window. ${max === null ? 'Set' : 'Lower'} max to list only the first ones, or use shorter windows`,
       );
     LIST_BYTES.set(all, bytes);
     return all;
-  },
-  result: (state) => state ?? [],
-};
+  };
+  return { add: (before, value) => merge(before, [value]), merge, result: (state) => state ?? [] };
+}
+
+/** For a window whose results reach a table. Its lists share the limit equally, also those with a `max`, so that each result fits. */
+export function withKeptLists(rules: AggregateRules): AggregateRules {
+  const lists = Object.entries(rules).filter(([, { by }]) => by === 'collect');
+  const bytesMax = Math.floor(LISTS_BYTES_MAX / lists.length);
+  const bounded = lists.map(([name, rule]) => [name, { ...rule, [OWN_AGGREGATE]: collecting(rule.max, bytesMax) }]);
+  return { ...rules, ...Object.fromEntries(bounded) };
+}
 
 function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule): Aggregate {
   if (own !== undefined) return own;
@@ -161,7 +164,7 @@ function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule):
     case 'mean':
       return MEAN;
     case 'collect':
-      return max === null ? COLLECT_ALL : collecting(max);
+      return collecting(max, max === null ? LISTS_BYTES_MAX : Infinity);
     case 'percentile':
       return percentile(p ?? 0);
     default:

@@ -6,7 +6,6 @@
  */
 
 import { type CloudEvent, fields, number, optional } from 'threadkeeper/plugin';
-import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { NOT_PENDING } from '../../../core/events/operators/timed-operator.ts';
 import {
   EXPIRY_RANK,
@@ -17,13 +16,14 @@ import {
   NO_RANK,
   windowName,
 } from '../../../core/events/state/kept-values.ts';
-import { type Item, ownItem, withOwnValue, withValue } from '../item.ts';
+import { type Item, type LentValue, ownItem, withOwnValue, withValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
 import { isPartial } from '../partial.ts';
 import {
   type Drop,
   type LazyResult,
   NAME_OPTION,
+  type Result,
   SPAN,
   type Step,
   type StepKind,
@@ -48,6 +48,8 @@ interface KeepParts {
   readonly history: History | null;
   readonly earlier: EarlierResults | null;
 }
+
+type Unbuilt = Pick<LazyResult, 'key' | 'rankMs' | 'charsMax' | 'build'>;
 
 interface Expiry {
   readonly key: string;
@@ -118,24 +120,23 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
   const { cause: event } = ownItem(context, 'kept', { value: null, key: '', timeMs: 0, id: name });
   const expire = (node: StepNode, { key, atMs, rankMs }: Expiry, change?: HistoryChange): void => {
     const item = ownItem(context, 'expiry', { value: null, key, timeMs: atMs, id: `${key}@${atMs}` }, rankMs);
-    node.leave({ event, topic: null, kept: new KeptItem(table, item, place, change) });
+    node.leave({ event, topic: null, kept: new KeptItem(table, item, null, place, change) });
   };
   const push = (item: Item, node: StepNode): void => {
     if (item.key === '') return node.refuse(withoutKey(item, discarded));
     if (item.value === null && failsAsBytes(item, node)) return;
     times?.put(node.state, item.key, null, item.timeMs);
     // `scan` has already checked a draft that it lends.
-    const own = item.lent === undefined ? withValue(item, storable(item.value, 'the value')) : item;
-    earlier?.add(own, node.state);
-    node.leave({
-      event,
-      topic: null,
-      kept: new KeptItem(table, own, place, history?.add(item.key, spanOf(item), node)),
-    });
+    const { lent } = item;
+    if (lent !== undefined) return node.leave({ event, topic: null, kept: keptDraft(table, item, lent, place) });
+    const value = storable(item.value, 'the value');
+    earlier?.add(withValue(item, value), node.state);
+    const kept = new KeptItem(table, item, value, place, history?.add(item.key, spanOf(item), node));
+    node.leave({ event, topic: null, kept });
   };
   const drop = ({ item, fromMs }: Drop, node: StepNode): void => {
     if (fromMs === -Infinity) return push(item, node);
-    const removal = new KeptItem(table, item, place, history?.add(item.key, spanOf(item), node));
+    const removal = new KeptItem(table, item, item.value, place, history?.add(item.key, spanOf(item), node));
     Object.assign(removal, { fromMs, earlier: earlier?.remove(item, node) });
     node.leave({ event, topic: null, kept: removal });
   };
@@ -175,26 +176,21 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
 class KeptItem implements KeptValue {
   readonly table: string;
   readonly key: string;
-  readonly charsMax: number | undefined;
+  readonly value: unknown;
   readonly rankMs: number;
   readonly history: HistoryChange | undefined;
   readonly #item: Item;
   readonly #place: string;
 
-  /** @param place  where the redrive of its dead letter continues */
-  constructor(table: string, item: Item, place: string, history: HistoryChange | undefined) {
+  /** @param value  a copy of the item's @param place  where the redrive of its dead letter continues */
+  constructor(table: string, item: Item, value: unknown, place: string, history: HistoryChange | undefined) {
     this.table = table;
     this.key = item.key;
-    this.charsMax = item.lent?.charsMax;
+    this.value = value;
     this.rankMs = item.rankMs;
     this.history = history;
     this.#item = item;
     this.#place = place;
-    if (mayBeTooLarge(this.charsMax ?? 0)) item.lent?.expectRead();
-  }
-
-  get value(): unknown {
-    return this.#item.lent?.read() ?? this.#item.value;
   }
 
   get partial(): boolean {
@@ -202,23 +198,21 @@ class KeptItem implements KeptValue {
   }
 
   toEvent(): CloudEvent {
-    const item = this.#item.lent === undefined ? this.#item : this.#item.copy(copyOf(this.value));
-    return lastingLetterOf(item, this.#place);
+    return lastingLetterOf(withValue(this.#item, this.value), this.#place);
   }
 }
 
-/** The batch reads its value only if no later one has replaced it. */
+/** The batch builds its value only if no later one has replaced it. */
 class KeptResult implements KeptValue {
   readonly table: string;
   readonly key: string;
   readonly charsMax: number;
   readonly rankMs: number;
   readonly history: HistoryChange | undefined;
-  readonly #result: LazyResult;
+  readonly #result: Unbuilt;
   readonly #place: string;
-  #item: Item | undefined;
 
-  constructor(table: string, result: LazyResult, place: string, history: HistoryChange | undefined) {
+  constructor(table: string, result: Unbuilt, place: string, history: HistoryChange | undefined) {
     this.table = table;
     this.key = result.key;
     this.charsMax = result.charsMax;
@@ -229,17 +223,20 @@ class KeptResult implements KeptValue {
   }
 
   get value(): unknown {
-    return this.#built().value;
+    return this.#result.build().item.value;
   }
 
   toEvent(): CloudEvent {
-    return lastingLetterOf(withOwnValue(this.#built()), this.#place);
+    return lastingLetterOf(withOwnValue(this.#result.build().item), this.#place);
   }
+}
 
-  #built(): Item {
-    this.#item ??= this.#result.build().item;
-    return this.#item;
-  }
+function keptDraft(table: string, item: Item, lent: LentValue, place: string): KeptValue {
+  const { charsMax } = lent;
+  if (mayBeTooLarge(charsMax)) lent.expectRead();
+  const build = (): Result => ({ type: 'result', item: item.copy(lent.read()) });
+  const kept = new KeptResult(table, { key: item.key, rankMs: item.rankMs, charsMax, build }, place, undefined);
+  return isPartial(item) ? Object.assign(kept, { partial: true }) : kept;
 }
 
 /** Drops `expiresat`. The state already includes the event, so a redrive must keep the value even after the event has expired. */

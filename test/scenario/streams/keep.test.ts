@@ -162,6 +162,25 @@ for (const [what, char, bytes] of [
     );
   });
 
+t('the lists of a kept window share its limit, also those with a max', async () => {
+  const rules = { all: { by: 'collect', of: String }, some: { by: 'collect', of: String, max: 100 } } as const;
+  const lists = definePipeline('lists', (from) =>
+    from(texts)
+      .window({ days: {} }, { early: true })
+      .aggregate(rules)
+      .map(({ all, some }) => [all, some])
+      .keep(),
+  );
+  const topology = await inKit({ handlers: [lists] });
+  const text = 'x'.repeat(99_000);
+  for (let second = 0; second < 6; second += 1) await topology.publish(texts, at(second, 'a', text));
+  assert.equal((await topology.stateOf(lists, 'a'))?.flat().length, 8);
+  assert.equal(
+    topology.deadLetters('lists').map(({ event }) => (event as { data: unknown }).data === text),
+    [true, true],
+  );
+});
+
 t('the timeline has each value under its kept key, and a request resolves once its value is kept', async () => {
   const byParity = definePipeline('parity', (from) =>
     from(numbers)
