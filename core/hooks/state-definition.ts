@@ -44,20 +44,20 @@ interface StateDefinitionOptions<Options> {
 
 export class StateDefinition<Options extends object> {
   readonly #given: StateDefinitionOptions<Options>;
-  /** As JSON. An object would cost each event a comparison, because a table may hand out copies. */
-  readonly #text: string;
+  /** @internal As JSON. An object would cost each event a comparison, because a table may hand out copies. */
+  readonly text: string;
   readonly #logged = new Set<string>();
 
   constructor(given: StateDefinitionOptions<Options>) {
     this.#given = given;
-    this.#text = textOf(given.options);
+    this.text = textOf(given.options);
   }
 
   /** Call it before you change the state. @returns the options that the state had, as JSON values, if they were others */
   record(state: StateStore): Options | null {
     const stored = state.get(DEFINITION_ENTRY);
-    if (stored === this.#text) return null;
-    state.put(DEFINITION_ENTRY, this.#text);
+    if (stored === this.text) return null;
+    state.put(DEFINITION_ENTRY, this.text);
     const earlier = this.#differing(stored);
     if (earlier !== null) this.#report(earlier.change);
     return earlier?.options ?? null;

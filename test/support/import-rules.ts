@@ -153,6 +153,8 @@ const OF_OPERATORS = [
   'core/events/results/set-aside.ts',
   'core/events/operators/moved-entries.ts',
   'core/events/operators/cells.ts',
+  'core/events/operators/pinned-clock.ts',
+  'core/events/operators/state-store.ts',
   'core/events/operators/cell-rows.ts',
   'core/events/operators/shared-entries.ts',
   'core/events/operators/state-log.ts',

@@ -209,7 +209,7 @@ export class TimedRows extends TimedFamily {
   put<Value>(id: string, timeMs: number, rest: string, value: Value): Cell<Value> {
     const ownMs = Math.max(FIRST_MS, Math.round(timeMs));
     const row = this.#rows.get(id);
-    const known = row?.find(ownMs, rest);
+    const known = row === undefined || ownMs > row.latestMs ? undefined : row.find(ownMs, rest);
     known?.set(value);
     return (known ??
       this.create(id, ownMs, rest, value, this.part.onDisk === 0 || row?.isWhole === true)) as Cell<Value>;

@@ -9,6 +9,8 @@ const CHUNK_MAX = 256;
 
 export class TimedCells {
   first: Cell | undefined = undefined;
+  /** No cell is later. */
+  latestMs = -Infinity;
   size = 0;
   /** No chunk is empty, unless it is the only one. */
   readonly #chunks: Cell[][] = [[]];
@@ -24,8 +26,11 @@ export class TimedCells {
   /** Only for a place that it does not have. */
   add(cell: Cell): void {
     const chunks = this.#chunks;
-    const place = this.#search(cell.timeMs, cell.rest);
+    this.#at = chunks.length - 1;
+    const isLast = cell.timeMs > this.latestMs;
+    const place = isLast ? (chunks[this.#at] as Cell[]).length : this.#search(cell.timeMs, cell.rest);
     const chunk = chunks[this.#at] as Cell[];
+    if (isLast) this.latestMs = cell.timeMs;
     if (place === chunk.length) chunk.push(cell);
     else chunk.splice(place, 0, cell);
     if (place === 0 && this.#at === 0) this.first = cell;

@@ -13,6 +13,7 @@ import {
   type TickScope,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { pinnedClock, type StepClock } from '../../../core/events/operators/pinned-clock.ts';
 import type { Holds, TimedOperator } from '../../../core/events/operators/timed-operator.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import type { Arrival, Expired, JoinValues, Side, Waiting } from './join-values.ts';
@@ -31,7 +32,8 @@ interface JoinRules {
   readonly idleMs: number | null;
   readonly aheadMs: number;
   readonly distrustsAhead?: boolean;
-  readonly holds: Holds;
+  /** `pinned` for a step, whose time is that of its stream. */
+  readonly holds: Holds | 'pinned';
 }
 
 interface Joined<Payload> {
@@ -52,15 +54,18 @@ export function sidesAlone({ unmatched }: Pick<JoinRules, 'unmatched'>): (side: 
 export class Joining<Payload> {
   readonly timed: TimedOperator;
   readonly #rules: JoinRules;
-  readonly #clock: EventClock;
+  readonly #clock: StepClock;
   readonly #valuesIn: (state: StateStore) => JoinValues<Payload>;
 
   constructor(rules: JoinRules, valuesIn: (state: StateStore) => JoinValues<Payload>, log: PluginLog) {
     const { outOfOrderMs, idleMs, aheadMs, distrustsAhead = false, holds } = rules;
     this.#rules = rules;
-    this.#clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, distrustsAhead, onRestart: warnOnce(log), holds });
+    this.#clock =
+      holds === 'pinned'
+        ? pinnedClock
+        : new EventClock({ outOfOrderMs, idleMs, aheadMs, distrustsAhead, onRestart: warnOnce(log), holds });
     this.#valuesIn = valuesIn;
-    this.timed = { holds, outlook: (state) => this.#outlook(state) };
+    this.timed = { holds: holds === 'pinned' ? 'watermark' : holds, outlook: (state) => this.#outlook(state) };
   }
 
   /**
@@ -87,7 +92,8 @@ export class Joining<Payload> {
   /** @returns the values that have expired without a partner, and are emitted on their own */
   tick(scope: TickScope): readonly Waiting<Payload>[] {
     const { alone, reachedMs, hasMore } = this.#expire(scope.state, this.#clock.atTick(scope));
-    this.#clock.keep(scope.state, reachedMs + this.#rules.withinMs + 1);
+    const keptMs = reachedMs + this.#rules.withinMs + 1;
+    this.#clock.keepBoth(scope.state, keptMs, keptMs);
     if (hasMore) scope.tickAgain?.();
     return alone;
   }

@@ -57,7 +57,7 @@ const same = (state: unknown): unknown => state;
 
 function folding(fold: (a: number, b: number) => number): Aggregate {
   const merge = (a: unknown, b: unknown): unknown => (a === null ? b : b === null ? a : fold(a as number, b as number));
-  return { add: (before, value) => merge(before, value), merge, result: same };
+  return { add: merge, merge, result: same };
 }
 
 /** Keeps one of two values, by their times. */
@@ -176,6 +176,8 @@ interface NamedRule {
   readonly name: string;
   readonly rule: AggregateRule;
   readonly aggregate: Aggregate;
+  /** Whether its state may need `stateFor`. */
+  readonly isExtreme: boolean;
 }
 
 const LISTS = new WeakMap<AggregateRules, readonly NamedRule[]>();
@@ -184,7 +186,9 @@ const LISTS = new WeakMap<AggregateRules, readonly NamedRule[]>();
 function listOf(rules: AggregateRules): readonly NamedRule[] {
   let list = LISTS.get(rules);
   if (list === undefined) {
-    list = Object.entries(rules).map(([name, rule]) => ({ name, rule, aggregate: aggregateOf(rule) }));
+    list = Object.entries(rules).map(([name, rule]) => {
+      return { name, rule, aggregate: aggregateOf(rule), isExtreme: rule.by === 'min' || rule.by === 'max' };
+    });
     LISTS.set(rules, list);
   }
   return list;
@@ -225,9 +229,9 @@ export function accumulate(
   pieces: Pieces,
 ): Accumulator {
   const after: Record<string, unknown> = {};
-  for (const { name, rule, aggregate } of listOf(rules)) {
-    const state = stateFor(rule, before?.[name]);
-    const value = valueFor(rule, timed);
+  for (const { name, rule, aggregate, isExtreme } of listOf(rules)) {
+    const state = isExtreme ? stateFor(rule, before?.[name]) : (before?.[name] ?? null);
+    const value = rule.of === null ? 1 : valueFor(rule, timed);
     after[name] = value === undefined ? state : aggregate.add(state, value, timed.timeMs, pieces);
   }
   return after;
@@ -235,7 +239,14 @@ export function accumulate(
 
 /** For a session, whose aggregates get each value by a merge. A user's `reduce` can tell that from `accumulate`. */
 export function withValue(rules: AggregateRules, before: Accumulator, timed: TimedValue, pieces: Pieces): Accumulator {
-  return mergeAccumulators(rules, before, accumulate(rules, null, timed, pieces), pieces);
+  const after: Record<string, unknown> = {};
+  for (const { name, rule, aggregate, isExtreme } of listOf(rules)) {
+    const stored = Object.hasOwn(before, name) ? (before[name] ?? null) : null;
+    const value = rule.of === null ? 1 : valueFor(rule, timed);
+    const own = value === undefined ? null : aggregate.add(null, value, timed.timeMs, pieces);
+    after[name] = aggregate.merge(isExtreme ? stateFor(rule, stored) : stored, own, pieces);
+  }
+  return after;
 }
 
 /** A deploy may add or remove `take` while a window is open. The extreme value stays, and a part that was not kept is null. */

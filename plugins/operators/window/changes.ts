@@ -136,7 +136,8 @@ export class Reader {
   readonly kinds: Label['kinds'];
   readonly #unlabelledKinds: Label['kinds'];
   readonly #unlabelledGrid: Grid | null;
-  readonly #mayBeLazy: boolean;
+  /** Whether an early result needs nothing but its window's accumulator. */
+  readonly mayBeLazy: boolean;
 
   constructor(layout: Layout, change: Change | null) {
     this.aggregates = layout.aggregates;
@@ -149,7 +150,7 @@ export class Reader {
     this.kinds = kindsOf(layout);
     this.#unlabelledKinds = change === null ? this.kinds : kindsOf(change.unlabelled);
     this.#unlabelledGrid = gridOf(change?.unlabelled ?? layout) ?? gridOf(layout);
-    this.#mayBeLazy = change === null && !readsPieces(layout.aggregates);
+    this.mayBeLazy = change === null && !readsPieces(layout.aggregates);
   }
 
   /** An aggregate with a new `by` begins empty. */
@@ -165,7 +166,7 @@ export class Reader {
 
   /** Like `resultsOf`, for a window that is still open. */
   earlyResultsOf(state: StateStore, key: string, window: StoredWindow): Results | LazyResults {
-    if (!this.#mayBeLazy || window.label?.isPartial === true) return this.resultsOf(state, key, window);
+    if (!this.mayBeLazy || window.label?.isPartial === true) return this.resultsOf(state, key, window);
     return new LazyResults(this.sumOf(window), (sum) => resultsOf(this.aggregates, sum, new Pieces(state, key)));
   }
 

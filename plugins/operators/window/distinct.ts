@@ -11,7 +11,7 @@ const CHARS_MAX = 64;
 /** The piece for a value, or undefined if it does not count. `NA` counts, because it may be a name, such as Namibia's code. */
 export function distinctPiece(value: unknown): string | undefined {
   if (value === undefined || value === null || value === '') return undefined;
-  const text = canonicalJson(value);
+  const text = typeof value === 'string' ? JSON.stringify(value) : canonicalJson(value);
   // No JSON begins with #.
   return text.length <= CHARS_MAX ? text : `#${hash('sha256', text, 'base64url')}`;
 }
@@ -20,7 +20,7 @@ export const DISTINCT = spilling<string, Spilled>({
   isUnique: true,
   begin: (sets) => ({ sets, count: 0 }),
   add(state, piece, pieces) {
-    if (isIn(state.sets, piece, pieces)) return state;
+    for (const set of state.sets) if (pieces.find(set, piece) !== undefined) return state;
     pieces.add(state.sets[0], piece, 1);
     return { sets: state.sets, count: state.count + 1 };
   },

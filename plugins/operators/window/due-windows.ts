@@ -32,7 +32,7 @@ export function takeDueWindows(state: StateStore, watermarkMs: number): DueWindo
   const lists = series.map((one) => firstShares(one, untilMs, DUE_MAX));
   const entries = firstWindows(state, lists.flat(), untilMs, DUE_MAX);
   const taken = new Set(entries.flatMap(({ shares = [] }) => shares));
-  for (const { timeMs, rest, value } of entries) if (value !== undefined) state.delete(OPEN.nameOf(timeMs, rest));
+  for (const { timeMs, rest, value } of entries) if (value !== undefined) OPEN.delete(state, timeMs, rest);
   for (const [at, shares] of lists.entries()) {
     const closed = shares.filter((share) => taken.has(share));
     series[at]?.close(closed, shares[closed.length]);

@@ -8,6 +8,7 @@
  */
 
 import { type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
+import type { FirstKey } from '../../../core/events/operators/state-store.ts';
 import { SEPARATOR } from './windows.ts';
 
 const SERIES = `q${SEPARATOR}`;
@@ -21,9 +22,13 @@ const BLOCK_LENGTH = timeKey(0).length;
 /** Digits of base 36. For the largest overlap, the first is still a decimal one. */
 const CHUNK_LENGTH = 4;
 
+export function firstSeries(state: StateStore): FirstKey {
+  return state.first?.(SERIES, SERIES_END) as FirstKey;
+}
+
 /** The ids and values of a partition's series, in no useful order. */
 export function storedSeries(state: StateStore): readonly (readonly [id: string, value: unknown])[] {
-  if (state.firstKey?.(SERIES, SERIES_END) === undefined) return [];
+  if (firstSeries(state).key === undefined) return [];
   return state.range(SERIES, SERIES_END).map(([name, value]) => [name.slice(SERIES.length), value]);
 }
 

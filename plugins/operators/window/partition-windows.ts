@@ -4,14 +4,20 @@ import type { StateStore } from 'threadkeeper/plugin';
 import { CHANGE_ENTRY, type Change, type Layout, Reader } from './changes.ts';
 import type { ClosedWindows } from './closed-windows.ts';
 import { type FixedWindowRules, FixedWindows } from './fixed-windows.ts';
-import { gridsOf } from './grids.ts';
+import { gridOf, gridsOf } from './grids.ts';
 import { fitsPanes } from './pane-windows.ts';
 import { SessionWindows } from './sessions.ts';
-import type { Added, Closing, InspectedWindow, TimedValue, Windows } from './windows.ts';
+import type { WindowCells, Windows } from './window-cells.ts';
+import type { Added, Closing, InspectedWindow, TimedValue } from './windows.ts';
 
 /** Creates the `Windows` for a partition's change, and keeps them while partitions use them. */
 export function windowsUnder(layout: Layout, kept: ClosedWindows | null): (change: Change | null) => Windows {
-  const grids = { gridOf: gridsOf(layout), paned: fitsPanes(layout) ? layout.hopping : null, kept };
+  const grids = {
+    grid: gridOf(layout),
+    gridOf: gridsOf(layout),
+    paned: fitsPanes(layout) ? layout.hopping : null,
+    kept,
+  };
   const steady = windowsOf(layout, grids, null);
   const byChange = new WeakMap<Change, Windows>();
   return (change) => {
@@ -24,7 +30,7 @@ export function windowsUnder(layout: Layout, kept: ClosedWindows | null): (chang
 
 function windowsOf(
   layout: Layout,
-  grids: Pick<FixedWindowRules, 'gridOf' | 'paned' | 'kept'>,
+  grids: Pick<FixedWindowRules, 'grid' | 'gridOf' | 'paned' | 'kept'>,
   change: Change | null,
 ): Windows {
   const reader = new Reader(layout, change);
@@ -54,14 +60,14 @@ class BothKinds implements Windows {
     this.#former = former;
   }
 
-  add(state: StateStore, timed: TimedValue, watermarkMs: number, finalMs: number): Added {
-    return this.#current.add(state, timed, watermarkMs, finalMs);
+  add(cells: WindowCells, timed: TimedValue, watermarkMs: number, finalMs: number): Added {
+    return this.#current.add(cells, timed, watermarkMs, finalMs);
   }
 
-  close(state: StateStore, watermarkMs: number, finalMs: number): Closing {
+  close(cells: WindowCells, watermarkMs: number, finalMs: number): Closing {
     const [former, current] = [
-      this.#former.close(state, watermarkMs, finalMs),
-      this.#current.close(state, watermarkMs, finalMs),
+      this.#former.close(cells, watermarkMs, finalMs),
+      this.#current.close(cells, watermarkMs, finalMs),
     ];
     return {
       closed: [...former.closed, ...current.closed].sort((a, b) => a.endMs - b.endMs),

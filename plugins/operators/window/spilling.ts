@@ -7,6 +7,8 @@ export interface Aggregate {
   add(before: unknown, value: unknown, timeMs: number, pieces: Pieces): unknown;
   merge(a: unknown, b: unknown, pieces: Pieces): unknown;
   result(state: unknown, pieces: Pieces): unknown;
+  /** At least the length of the JSON of its result. Only for an aggregate that can say so without walking its whole state. */
+  readonly charsMax?: (state: unknown) => number;
 }
 
 const LISTED_MAX = 16;
@@ -31,7 +33,7 @@ export interface SpillRules<Value, State extends Spilled> {
 }
 
 export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, State>): Aggregate {
-  const isSpilled = (stored: unknown): stored is State => hasSets(stored);
+  const isSpilled = hasSets as (stored: unknown) => stored is State;
   // State without a record of its options may be that of another aggregate. This one then begins empty.
   const listOf = (stored: unknown) => (stored as { readonly listed?: readonly Value[] } | null)?.listed ?? [];
   const compacted = (state: State, pieces: Pieces): State =>
@@ -47,7 +49,10 @@ export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, 
   return {
     add(before, given, _timeMs, pieces) {
       const value = given as Value;
-      if (isSpilled(before)) return compacted(rules.add(before, value, pieces), pieces);
+      if (isSpilled(before)) {
+        const after = rules.add(before, value, pieces);
+        return after.sets.length === 1 ? after : compacted(after, pieces);
+      }
       const listed = listOf(before);
       if (rules.isUnique && listed.includes(value)) return before;
       return listed.length < LISTED_MAX ? { listed: [...listed, value] } : addAll(before, [value], pieces);

@@ -13,7 +13,10 @@ import { NUMBER_LENGTH, nameable, numberOfText, textOfNumber } from './ordered-t
 import { placesOf, type Weighted } from './top.ts';
 
 /** The entries of one aggregate of one group. */
-export type Bag = Pick<StateStore, 'get' | 'put' | 'delete' | 'range'>;
+export interface Bag extends Pick<StateStore, 'get' | 'put' | 'delete' | 'range'> {
+  /** Counts a piece. @returns by how much the number of different pieces has changed. While an erase runs, a piece may be missing */
+  count(piece: string, sign: Sign): number;
+}
 
 /** 1 adds a value, and -1 takes it back. */
 export type Sign = 1 | -1;
@@ -57,7 +60,7 @@ const COUNT: Reversible = {
 const DISTINCT: Reversible = {
   isNumeric: true,
   partOf: (piece) => piece,
-  change: (state, piece, sign, bag) => Number(state) + counted(bag, piece as string, sign),
+  change: (state, piece, sign, bag) => Number(state) + bag.count(piece as string, sign),
   result: (state) => state ?? 0,
 };
 
@@ -140,19 +143,10 @@ function byTime(direction: Sign): Reversible {
 }
 
 function changeOrdered(_: unknown, piece: unknown, sign: Sign, bag: Bag): null {
-  counted(bag, piece as string, sign);
+  bag.count(piece as string, sign);
   return null;
 }
 
 function firstIn(bag: Bag): string | undefined {
   return bag.range('', PAST_NUMBERS, 1)[0]?.[0];
-}
-
-/** @returns by how much the number of different pieces has changed. While an erase runs, a piece may be missing */
-function counted(bag: Bag, piece: string, sign: Sign): number {
-  const before = Number(bag.get(piece) ?? 0);
-  const after = before + sign;
-  if (after > 0) bag.put(piece, after);
-  else bag.delete(piece);
-  return Number(after > 0) - Number(before > 0);
 }

@@ -53,13 +53,14 @@ export function placesOf(leaders: readonly Weighted[]): readonly { value: unknow
 }
 
 export function topOfWindow(max: number): Aggregate {
-  return spilling<Weighted, Ranking>({
+  const aggregate = spilling<Weighted, Ranking>({
     isUnique: false,
     begin: (sets) => ({ sets, count: 0, leaders: [] }),
-    add(state, [text, weight], pieces) {
+    add(state, { 0: text, 1: weight }, pieces) {
       const { sets, count } = state;
-      const piece = pieceOf(text);
-      const leaders = leadersOf(state, max, pieces);
+      // As JSON, it has no separator.
+      const piece = JSON.stringify(text);
+      const leaders = state.leaders.length === Math.min(max, count) ? state.leaders : leadersOf(state, max, pieces);
       const known = pieces.find<number>(sets[0], piece);
       // Only sessions that have merged lately have several sets.
       const isNew = known === undefined && (sets.length === 1 || !isIn(sets, piece, pieces));
@@ -87,6 +88,18 @@ export function topOfWindow(max: number): Aggregate {
     },
     result: (state, pieces) => placesOf(leadersOf(state, max, pieces)),
   });
+  return { ...aggregate, charsMax };
+}
+
+/** The JSON of a place, besides its value. A character takes up to six. */
+const PLACE_CHARS = 50;
+
+function charsMax(state: unknown): number {
+  const { leaders, listed } = (state ?? {}) as Partial<Record<'leaders' | 'listed', readonly Weighted[]>>;
+  let chars = 2;
+  for (const one of leaders ?? listed ?? [])
+    chars += Number.isFinite(one[1]) ? PLACE_CHARS + 6 * one[0].length : Infinity;
+  return chars;
 }
 
 /** A deploy may have changed `max`. If it has raised that, all totals are read once. */
@@ -100,12 +113,12 @@ function leadersOf({ sets, count, leaders }: Ranking, max: number, pieces: Piece
 /** The leaders, once a value has this total. */
 function raised(leaders: readonly Weighted[], one: Weighted, max: number): readonly Weighted[] {
   const last = leaders[max - 1];
-  if (last !== undefined && byRank(last, one) < 0) return leaders;
+  if (last !== undefined && (last[1] > one[1] || byRank(last, one) < 0)) return leaders;
   const next: Weighted[] = [];
   let isPlaced = false;
   for (const other of leaders) {
     if (other[0] === one[0]) continue;
-    if (!isPlaced && byRank(other, one) >= 0) {
+    if (!isPlaced && other[1] <= one[1] && byRank(other, one) >= 0) {
       next.push(one);
       isPlaced = true;
     }
@@ -118,11 +131,6 @@ function raised(leaders: readonly Weighted[], one: Weighted, max: number): reado
 /** By index, because a pattern would iterate. */
 function byRank(one: Weighted, other: Weighted): number {
   return other[1] - one[1] || Number(one[0] > other[0]) - Number(one[0] < other[0]);
-}
-
-/** As JSON, it has no separator. */
-function pieceOf(text: string): string {
-  return JSON.stringify(text);
 }
 
 function totalOf(sets: readonly SetId[], piece: string, pieces: Pieces): Weighted {

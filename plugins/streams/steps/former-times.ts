@@ -48,7 +48,7 @@ export function withFormerTimes(time: StoredTime, others: StepEntries): StepEntr
 
 /** The step's time for this key. */
 export function timeForKey(key: string, { state, partition: own, watermarkMs }: StepScope): number {
-  const times = timesIn(state);
+  const times = state.get(FORMER) as readonly FormerTime[] | undefined;
   if (times === undefined) return watermarkMs;
   for (const { partition, of, timeMs } of times) {
     if (timeMs <= watermarkMs) break;

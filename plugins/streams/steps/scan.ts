@@ -36,11 +36,18 @@ export const scan = {
             const { state, partition } = node;
             const { key, timeMs } = item;
             checkPartition(key, partition);
-            const before = totals.get(state, key, timeMs);
+            const cell = totals.cellOf(state, key);
+            const before = totals.valueIn(cell, timeMs);
             // Null unless the total is a draft. Without a key it never is: `keep` would discard it, and a discard needs its own copy.
             const drafted = isOnlyKept && key !== '' ? addToDraft(add, seed.orStored(before), item, state) : null;
             const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
-            const newestMs = totals.put(state, key, drafted === null ? storable(total, 'the total') : total, timeMs);
+            const newestMs = totals.write(
+              state,
+              key,
+              cell,
+              drafted === null ? storable(total, 'the total') : total,
+              timeMs,
+            );
             if (newestMs > timeMs) order.onOlderValue();
             node.next(asResultOf(item, total, newestMs, drafted?.lent ?? undefined));
           },

@@ -8,8 +8,8 @@ import { CLOCK_ENTRY, resetClock, rewindPinnedClock } from '../../../core/events
 import type { StepScope } from '../step.ts';
 import { forgetFormerTimes, type StoredTime } from './former-times.ts';
 
-/** With these rules, a pinned clock judges no value's time. */
-export const PINNED_TIME = { outOfOrderMs: 0, aheadMs: 1e15, idleMs: null, holds: 'watermark' } as const;
+/** The rules that `pinnedClock` has. The state records them with a window's options. */
+export const PINNED_TIME = { outOfOrderMs: 0, aheadMs: 1e15, idleMs: null, holds: 'pinned' } as const;
 
 export const PINNED_CLOCK: StoredTime = { name: CLOCK_ENTRY, rewind: rewindPinnedClock };
 

@@ -1,0 +1,63 @@
+/**
+ * The clock of a window or a join in a stream. It judges no value's time, and only remembers how far its step has come: the newest value,
+ * the time that it was told (`advancedMs`), and the time up to which it has released results.
+ *
+ * It does what an `EventClock` does that is pinned and has no `outOfOrderMs`, and stores the same entry.
+ */
+
+import { type Cell, opened } from './cells.ts';
+import { CLOCK_CELL, type EventClock, NEVER } from './event-clock.ts';
+import type { StateStore } from './state-store.ts';
+
+/** What a window or a join needs of its clock. */
+export type StepClock = Pick<EventClock, 'observeValue' | 'atTick' | 'finalMs' | 'keepBoth' | 'progress'>;
+
+/** `heldMs` is missing if it is the later of the other two. */
+type Entry = readonly [newestMs: number, atMs: number, floorMs?: number, heldMs?: number];
+
+export const pinnedClock: StepClock = {
+  observeValue(state, timeMs, nowMs) {
+    const advancedMs = state.limits?.advancedMs ?? NEVER;
+    return raise(opened(state, CLOCK_CELL), timeMs, advancedMs, advancedMs, nowMs);
+  },
+  atTick({ state, nowMs }) {
+    const advancedMs = state.limits?.advancedMs ?? -Infinity;
+    const cell = opened(state, CLOCK_CELL);
+    if (cell.value === undefined && advancedMs === -Infinity) return -Infinity;
+    return raise(cell, NEVER, advancedMs, advancedMs, nowMs);
+  },
+  finalMs: ({ state }) => progress(state)?.finalMs ?? -Infinity,
+  keepBoth(state, watermarkMs, finalMs) {
+    const cell = opened(state, CLOCK_CELL);
+    if (cell.value !== undefined && !Number.isNaN(watermarkMs)) raise(cell, NEVER, watermarkMs, finalMs, 0);
+  },
+  progress,
+};
+
+/** Each of its times only rises. @returns the time that it has released */
+function raise(cell: Cell, timeMs: number, toFloorMs: number, toReleasedMs: number, nowMs: number): number {
+  const entry = cell.value as Entry | undefined;
+  const newestBefore = entry === undefined ? NEVER : entry[0];
+  const floorBefore = entry?.[2] ?? NEVER;
+  const releasedBefore = entry === undefined ? NEVER : (entry[3] ?? Math.max(newestBefore, floorBefore));
+  const newestMs = Math.max(newestBefore, timeMs);
+  const floorMs = Math.max(floorBefore, toFloorMs);
+  const releasedMs = Math.max(releasedBefore, toReleasedMs);
+  // An unchanged table needs no commit.
+  if (entry === undefined || newestMs > newestBefore || floorMs > floorBefore || releasedMs > releasedBefore) {
+    const atMs = entry === undefined || newestMs > newestBefore ? nowMs : entry[1];
+    const isHeld = releasedMs < Math.max(newestMs, floorMs);
+    cell.set(isHeld ? [newestMs, atMs, floorMs, releasedMs] : [newestMs, atMs, floorMs]);
+  }
+  return releasedMs === NEVER ? -Infinity : releasedMs;
+}
+
+function progress(state: StateStore): ReturnType<StepClock['progress']> {
+  const entry = opened(state, CLOCK_CELL).value as Entry | undefined;
+  if (entry === undefined) return null;
+  const { 0: newestMs, 1: atMs, 2: storedMs = NEVER, 3: heldMs } = entry;
+  const floorMs = storedMs === NEVER ? -Infinity : storedMs;
+  const freeMs = Math.max(floorMs, newestMs);
+  const finalMs = heldMs === NEVER ? -Infinity : (heldMs ?? freeMs);
+  return { outOfOrderMs: 0, idleMs: null, newestMs, atMs, floorMs, freeMs, finalMs };
+}

@@ -1,0 +1,83 @@
+/** The handles of one partition's windows. With these, a value in an open window needs no name, and learns cheaply that nothing is due. */
+
+import type { StateStore } from 'threadkeeper/plugin';
+import type { Cell, CellStore } from '../../../core/events/operators/cells.ts';
+import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import type { FirstKey } from '../../../core/events/operators/state-store.ts';
+import type { Timer } from '../../../core/events/operators/time-index.ts';
+import { CHANGE_ENTRY } from './changes.ts';
+import { NOTES_ENTRY } from './closed-windows.ts';
+import { OPEN } from './due-windows.ts';
+import { firstSeries } from './pane-names.ts';
+import { firstReleased, Pieces } from './pieces.ts';
+import type { Added, Closing, InspectedWindow, TimedValue } from './windows.ts';
+
+export class WindowCells {
+  readonly state: StateStore;
+  readonly open: Timer;
+  readonly #options: Cell;
+  readonly #change: Cell;
+  readonly #notes: Cell;
+  /** The options and the notes, as `onRecorded` has seen them. */
+  #steady: { readonly owner: object; readonly options: unknown; readonly notes: unknown } | null = null;
+  #series: FirstKey;
+  #released: FirstKey;
+  #pieces: Pieces;
+
+  constructor(state: CellStore) {
+    this.state = state;
+    this.open = OPEN.in(state);
+    this.#options = state.cell(DEFINITION_ENTRY);
+    this.#change = state.cell(CHANGE_ENTRY);
+    this.#notes = state.cell(NOTES_ENTRY);
+    this.#series = firstSeries(state);
+    this.#released = firstReleased(state);
+    this.#pieces = new Pieces(state, '');
+  }
+
+  /** Whether the state has recorded this owner's options, and no change of them is open. */
+  isSteadyFor(owner: object): boolean {
+    const steady = this.#steady;
+    if (steady?.owner !== owner || this.#change.value !== undefined) return false;
+    return steady.options === this.#options.value && steady.notes === this.#notes.value;
+  }
+
+  /** Call it once the owner has recorded its options. */
+  onRecorded(owner: object): void {
+    this.#steady = { owner, options: this.#options.value, notes: this.#notes.value };
+  }
+
+  get hasPanes(): boolean {
+    if (!this.#series.isKnown) this.#series = firstSeries(this.state);
+    return this.#series.key !== undefined;
+  }
+
+  get hasReleasedSets(): boolean {
+    if (!this.#released.isKnown) this.#released = firstReleased(this.state);
+    return this.#released.key !== undefined;
+  }
+
+  piecesOf(key: string): Pieces {
+    if (this.#pieces.key !== key) this.#pieces = this.#pieces.ofKey(key);
+    return this.#pieces;
+  }
+}
+
+export function windowCells(state: CellStore): WindowCells {
+  return new WindowCells(state);
+}
+
+export interface Windows {
+  /**
+   * @param watermarkMs  windows that end at this time or earlier are closed
+   * @param finalMs  `lateMs` counts up to this time, which a hold may keep behind the watermark
+   */
+  add(cells: WindowCells, timed: TimedValue, watermarkMs: number, finalMs: number): Added;
+  /**
+   * Closes windows that end at the watermark or earlier, ordered by their ends, and forgets those that can no longer be amended. It does
+   * one step of a `TimeIndex`. No late events are added to the windows that it leaves for later.
+   */
+  close(cells: WindowCells, watermarkMs: number, finalMs: number): Closing;
+  /** Up to `max` windows of a group. It changes nothing. */
+  inspect(state: StateStore, key: string, max: number): readonly InspectedWindow[];
+}
