@@ -114,11 +114,6 @@ export class PartitionState {
     this.doubts.redo();
   }
 
-  /** See `StateTable.flush`. */
-  flush(): void {
-    for (const table of this.tables) table.flush();
-  }
-
   /** See `StateTable.endEvent`. */
   endEvent(): void {
     for (const table of this.tables) table.endEvent();

@@ -80,18 +80,23 @@ export class Joining<Payload> {
   ): Joined<Payload> | null {
     const watermarkMs = this.#clock.observeValue(state, arrival.timeMs, nowMs, arrival.isFilled === true);
     if (watermarkMs === null) return null;
-    const { alone, hasMore } = this.#expire(state, watermarkMs);
+    const values = this.#valuesIn(state);
+    const { alone, hasMore } = this.#expire(values, watermarkMs);
     if (hasMore) tickAgain?.();
     const ownMs = Math.max(watermarkMs, keyMs);
-    const partners = this.#pair(state, arrival, ownMs);
+    const partners = this.#pair(state, values, arrival, ownMs);
     if (partners !== null || arrival.isFilled !== true) return { alone, partners, watermarkMs: ownMs };
     // A value whose time was filled in is never late.
-    return { alone, partners: this.#pair(state, { ...arrival, timeMs: Math.ceil(ownMs) }, ownMs), watermarkMs: ownMs };
+    return {
+      alone,
+      partners: this.#pair(state, values, { ...arrival, timeMs: Math.ceil(ownMs) }, ownMs),
+      watermarkMs: ownMs,
+    };
   }
 
   /** @returns the values that have expired without a partner, and are emitted on their own */
   tick(scope: TickScope): readonly Waiting<Payload>[] {
-    const { alone, reachedMs, hasMore } = this.#expire(scope.state, this.#clock.atTick(scope));
+    const { alone, reachedMs, hasMore } = this.#expire(this.#valuesIn(scope.state), this.#clock.atTick(scope));
     const keptMs = reachedMs + this.#rules.withinMs + 1;
     this.#clock.keepBoth(scope.state, keptMs, keptMs);
     if (hasMore) scope.tickAgain?.();
@@ -120,36 +125,46 @@ export class Joining<Payload> {
   }
 
   /** Removes values that can no longer find a partner. */
-  #expire(state: StateStore, watermarkMs: number): Expired<Payload> {
-    return this.#valuesIn(state).takeDue(watermarkMs - this.#rules.withinMs - 1);
+  #expire(values: JoinValues<Payload>, watermarkMs: number): Expired<Payload> {
+    return values.takeDue(watermarkMs - this.#rules.withinMs - 1);
   }
 
   /**
    * Stores a value, unless it has already expired.
    * @returns its partners so far, by time; null if it has expired without any, which may be because they are gone
    */
-  #pair(state: StateStore, arrival: Arrival<Payload>, watermarkMs: number): readonly Waiting<Payload>[] | null {
+  #pair(
+    state: StateStore,
+    values: JoinValues<Payload>,
+    arrival: Arrival<Payload>,
+    watermarkMs: number,
+  ): readonly Waiting<Payload>[] | null {
     const { side, key, timeMs, source, id, payload } = arrival;
     const { withinMs } = this.#rules;
     // Older values may still be stored because much was due at once. The result must not depend on that.
     const oldestMs = watermarkMs - withinMs;
     const isExpired = timeMs < oldestMs;
-    if (!isExpired) this.#checkRoom(state, arrival, watermarkMs);
+    if (!isExpired) this.#checkRoom(state, values, arrival, watermarkMs);
     const span = { side: OTHER[side], key, fromMs: Math.max(oldestMs, timeMs - withinMs), toMs: timeMs + withinMs };
-    const partners = this.#valuesIn(state).match(span);
+    const partners = values.match(span);
     const isMatched = partners.length > 0;
-    if (!isExpired) this.#valuesIn(state).put({ side, key, timeMs, source, id, payload, isMatched });
+    if (!isExpired) values.put({ side, key, timeMs, source, id, payload, isMatched });
     return isExpired && !isMatched ? null : partners;
   }
 
-  #checkRoom(state: StateStore, { side, key, timeMs }: Arrival<Payload>, watermarkMs: number): void {
+  #checkRoom(
+    state: StateStore,
+    values: JoinValues<Payload>,
+    { side, key, timeMs }: Arrival<Payload>,
+    watermarkMs: number,
+  ): void {
     const { withinMs, outOfOrderMs, perKeyMax } = this.#rules;
     // Without a hold, the values that wait are no further from a new one. With one, far more may wait.
     const nearMs = withinMs + outOfOrderMs;
     // Values that only a hold has kept count only against others of their kind.
     const unheldMs = (this.#clock.progress(state)?.freeMs ?? watermarkMs) - withinMs;
     const fromMs = Math.max(watermarkMs - withinMs, timeMs >= unheldMs ? unheldMs : timeMs - nearMs);
-    if (this.#valuesIn(state).isFull({ side, key, fromMs, toMs: timeMs + nearMs }, perKeyMax))
+    if (values.isFull({ side, key, fromMs, toMs: timeMs + nearMs }, perKeyMax))
       throw new RangeError(`${perKeyMax} events of ${JSON.stringify(key)} already wait on the ${side}`);
   }
 

@@ -4,8 +4,9 @@
  */
 
 import type { WaitAlone } from '../../../core/events/operators/key-holder.ts';
+import { survivesJson } from '../../../core/events/operators/state-values.ts';
 import { isCursor, splitAt } from '../../compat/streams/value-groups.ts';
-import { type Item, inheritedBy, itemWith } from '../item.ts';
+import { type Item, inheritedBy, itemWith, withOwnValue } from '../item.ts';
 import type { Result, StepNode, StepScope, StepSetup, StepState } from '../step.ts';
 import { storedValue, valueIn } from '../stored.ts';
 import { HeldKeys, WAITING_VALUES } from './held-keys.ts';
@@ -29,20 +30,22 @@ export class WaitingValues {
 
   /** @throws TypeError for a value that cannot be stored */
   add(given: Item, scope: StepScope): void {
-    const item = storableItem(given);
+    const value = storedValue(given.value, 'the value');
+    const item = withWholeTime(given);
     const { state } = scope;
     const timeMs = this.#mayHaveOutage(state) ? turnMsOf(item.timeMs, scope) : item.timeMs;
-    putValue(state, { timeMs, number: takeNumber(state), item });
+    putValue(state, { timeMs, number: takeNumber(state), item }, value);
   }
 
   /** Like `add` and `take` together, for a value that is due before all others. Null if a key is held. @throws like `add` */
   pass(given: Item, scope: StepScope): Result | null {
     const { state } = scope;
     if (this.heldIn(state) !== null) return null;
-    const item = storableItem(given);
+    const isPlain = survivesJson(given.value);
+    const item = withWholeTime(isPlain ? given : given.copy(valueIn(storedValue(given.value, 'the value'))));
     this.#tried.add(state);
     const waitAlone = (error: unknown) =>
-      this.#keep({ timeMs: item.timeMs, number: takeNumber(state), item }, error, scope);
+      this.#keep({ timeMs: item.timeMs, number: takeNumber(state), item: withOwnValue(item) }, error, scope);
     return { type: 'result', item, waitAlone };
   }
 
@@ -64,14 +67,14 @@ export class WaitingValues {
 
   /** When `take` has something to do. */
   dueMs(state: StepState): number {
-    const held = this.heldIn(state);
-    if (held === null) return this.oldestMs(state);
+    const held = this.#held && this.heldIn(state);
+    if (held === null) return WAITING.firstMs(state);
     return held.firstFree(WAITING_VALUES)?.timeMs ?? Infinity;
   }
 
   /** For the step's outlook. */
   overdueMs(state: StepState): number {
-    return this.heldIn(state) === null ? Infinity : this.oldestMs(state);
+    return this.#held === null || this.heldIn(state) === null ? Infinity : this.oldestMs(state);
   }
 
   /** Takes the next value, if it is due. */
@@ -102,10 +105,10 @@ export class WaitingValues {
   }
 }
 
-/** The same as the table would give back. @throws TypeError for a value that cannot be stored */
-function storableItem(given: Item): Item {
-  const value = valueIn(storedValue(given.value, 'the value'));
-  const { key, timeText, id } = given;
+/** As the table would give it back. */
+function withWholeTime(given: Item): Item {
+  if (Number.isInteger(given.timeMs)) return given;
+  const { value, key, timeText, id } = given;
   const timeMs = Math.round(given.timeMs);
   const rankMs = given.rankMs === given.timeMs ? timeMs : given.rankMs;
   return itemWith({ value, key, timeMs, timeText, rankMs, id, cause: inheritedBy(given) });

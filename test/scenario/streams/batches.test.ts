@@ -1,5 +1,6 @@
 /** A batch changes each entry once, and builds only the results that it keeps. Nothing else shows that (E725, E726). */
 
+import type { Cell } from '../../../core/events/operators/cells.ts';
 import { JoinedChanges } from '../../../core/events/operators/joined-changes.ts';
 import { StateTable } from '../../../core/events/operators/state-table.ts';
 import { SortedKeys } from '../../../core/events/state/sorted-keys.ts';
@@ -103,26 +104,29 @@ function oneByOne() {
   return expected;
 }
 
-t('a stored hit of a dashboard costs at most ten changes, one sorted key, and the result of its visit', async () => {
-  const hits = 5000;
-  const topology = await open(dashboardOf(definePipeline));
-  await topology.pause('site');
-  await topology.publish('hits', eventsOf({ hits, sites: 1, everyMs: 20_000 }));
-  const changes = countCalls([StateTable.prototype, 'put'], [StateTable.prototype, 'delete']);
-  const sorted = countCalls([SortedKeys.prototype, 'add'], [SortedKeys.prototype, 'delete']);
-  const results = countResults();
-  let records = 0;
-  spyOn(JoinedChanges.prototype, 'records', (built) => (records += (built as unknown[]).length));
-  await topology.resume('site');
-  await topology.catchUp('site');
-  const [perHit, seen] = [
-    (count: number) => Math.round((10 * count) / hits) / 10,
-    { changes, sorted, results, records },
-  ];
-  assert.ok(Math.min(changes.count, sorted.count, results.count, records) > 0, JSON.stringify(seen));
-  assert.ok(perHit(changes.count) <= 10 && perHit(sorted.count) <= 1, JSON.stringify(seen));
-  assert.ok(perHit(results.count) <= 0.3 && perHit(records) <= 1, JSON.stringify(seen));
-});
+t(
+  'a stored hit of a dashboard costs at most one write by name, one sorted key, and the result of its visit',
+  async () => {
+    const hits = 5000;
+    const topology = await open(dashboardOf(definePipeline));
+    await topology.pause('site');
+    await topology.publish('hits', eventsOf({ hits, sites: 1, everyMs: 20_000 }));
+    const changes = countCalls([StateTable.prototype, 'put']);
+    const sorted = countCalls([SortedKeys.prototype, 'add'], [SortedKeys.prototype, 'delete']);
+    const results = countResults();
+    let records = 0;
+    spyOn(JoinedChanges.prototype, 'records', (built) => (records += (built as unknown[]).length));
+    await topology.resume('site');
+    await topology.catchUp('site');
+    const [perHit, seen] = [
+      (count: number) => Math.round((10 * count) / hits) / 10,
+      { changes, sorted, results, records },
+    ];
+    assert.ok(Math.min(changes.count, results.count, records) > 0, JSON.stringify(seen));
+    assert.ok(perHit(changes.count) <= 1 && perHit(sorted.count) <= 1, JSON.stringify(seen));
+    assert.ok(perHit(results.count) <= 0.3 && perHit(records) <= 1, JSON.stringify(seen));
+  },
+);
 
 t('a batch builds one early result for each key and window that only keep gets, and status counts all', async () => {
   const topology = await open(
@@ -180,13 +184,12 @@ t('a replaced early result still counts for ttlMs, and its key expires within th
   assert.equal([await sumOf('gone'), await sumOf('kept')], [undefined, 3]);
 });
 
-t('if the copy on disk fails during a flush, the batch waits and loses nothing', async () => {
+t('if the copy on disk fails while a step changes its state, the batch waits and loses nothing', async () => {
   const kept = (await oneByOne()).kept;
   const topology = await open(tablesOf());
   let faults = 0;
-  // Only a flush writes the end of a session.
-  spyOn(StateTable.prototype, 'put', (_, table, [name]) => {
-    if (faults > 0 || !/^window:visit:0.e/.test(String(name))) return;
+  spyOn(StateTable.prototype, 'change', (_, table, [cell]) => {
+    if (faults > 0 || !/^window:visit:0.e/.test((cell as Cell).family.prefix)) return;
     faults += 1;
     (table as StateTable).failure = new Error('a read error');
     throw (table as StateTable).failure;
@@ -211,7 +214,7 @@ async function slowApp(events: readonly EventInit[], onValue: () => void) {
   return app;
 }
 
-t('a look inside sees what the running batch has cached', async () => {
+t('a look inside sees what the running batch has changed', async () => {
   const looks: Promise<readonly string[]>[] = [];
   const look = async () => {
     const { rows } = await app.pipelines.keys.held('tables', { key: 'b', limit: 100, charsMax: 1e6, searchMax: null });

@@ -188,12 +188,12 @@ t('a late value reads and writes as much with a history of 500 windows as with o
       numbers,
       Array.from({ length: windows }, (_, index) => at(10 * index, 'a', 1)),
     );
-    costs.push(await countCalls(StateTable.prototype, ['get', 'range', 'put', 'delete'], () => send([15, 'a', 2])));
+    costs.push(await countCalls(StateTable.prototype, ['get', 'range', 'put', 'change'], () => send([15, 'a', 2])));
     assert.is((await history('a'))[1], '10: 3');
   }
   assert.equal(costs[1], costs[0]);
   // The window, the version of its result in the history, and the record of the times that the input has had.
-  assert.equal([costs[0]?.put, costs[0]?.delete, costs[0]?.range], [3, 0, 0]);
+  assert.equal([Number(costs[0]?.put) + Number(costs[0]?.change), costs[0]?.range], [3, 0]);
 });
 
 const RULES = {

@@ -10,36 +10,11 @@ import { ownItem } from '../../../../plugins/streams/item.ts';
 import type { Step, StepNode, StepSetup } from '../../../../plugins/streams/step.ts';
 import { partOfState } from '../../../../plugins/streams/step-state.ts';
 import { Prng } from '../../../simulation/prng.ts';
+import { countReads } from '../../../support/cell-reads.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('unit/plugins/streams/aggregates', { timeoutMs: 300_000 });
-
-class CountingTable extends StateTable {
-  /** Null while nothing is counted. */
-  counted: { readonly changed: Set<string>; reads: number } | null = null;
-
-  override get(key: string): unknown {
-    if (this.counted !== null) this.counted.reads += 1;
-    return super.get(key);
-  }
-
-  override range(from: string, below: string, max?: number) {
-    const entries = super.range(from, below, max);
-    if (this.counted !== null) this.counted.reads += entries.length;
-    return entries;
-  }
-
-  override put(key: string, value: unknown): void {
-    this.counted?.changed.add(key);
-    super.put(key, value);
-  }
-
-  override delete(key: string): void {
-    this.counted?.changed.add(key);
-    super.delete(key);
-  }
-}
 
 const CONTEXT: StepContext = unchecked({ pipeline: 'p', log: { info() {}, warn() {} } });
 const SETUP: StepSetup = unchecked({ context: CONTEXT, discarded: null });
@@ -73,23 +48,25 @@ const COSTED: Readonly<Record<string, Costed>> = {
 /** Fills a group with so many different values, and counts what one more costs. */
 function costIn(size: number, { build, keyOf }: Costed) {
   const step = callsOf((from) => build(unchecked(from('in')), size))[1]?.plan.create(SETUP) as Step;
-  const table = new CountingTable();
+  const table = new StateTable();
   const state = partOfState(table, 'step\0');
-  for (let at = 0; at <= size; at += 1) {
-    if (at === size) table.counted = { changed: new Set(), reads: 0 };
+  const add = (at: number): void => {
     const node: StepNode = unchecked({ state, partition: 0, nowMs: 0, watermarkMs: at, runningMs: 0, result() {} });
     step.push(ownItem(CONTEXT, 'value', { value: at, key: keyOf(at, size), timeMs: at, id: `${at}` }), node, 0);
     while ((step.outlook?.(state)?.dueMs ?? Infinity) <= at) step.takeDue?.(node);
-  }
+  };
+  for (let at = 0; at < size; at += 1) add(at);
+  table.commit();
+  const reads = countReads(() => add(size));
   assert.ok(table.size > size, 'the group is stored piece by piece');
-  return { changed: table.counted?.changed.size, reads: table.counted?.reads };
+  return { changed: table.changedKeys, reads };
 }
 
 for (const [name, costed] of Object.entries(COSTED)) {
   t(`in ${name}, a value changes and reads as many entries in a group of 100,000 as in one of 100`, () => {
     const small = costIn(100, costed);
     assert.equal(costIn(100_000, costed), small);
-    assert.ok(Number(small.changed) <= 17, JSON.stringify(small));
+    assert.ok(small.changed <= 17 && small.reads > 0, JSON.stringify(small));
   });
 }
 

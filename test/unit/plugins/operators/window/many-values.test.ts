@@ -4,6 +4,7 @@ import { StateTable } from '../../../../../core/events/operators/state-table.ts'
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import window from '../../../../../plugins/operators/window/index.ts';
 import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
+import { countReads } from '../../../../support/cell-reads.ts';
 import { type OperatorBench, operatorBench, second } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { type Draw, pick } from '../random-rows.ts';
@@ -40,25 +41,15 @@ function settle({ operator, state, nowMs }: OperatorBench): number {
   return most;
 }
 
-class CountingTable extends StateTable {
-  reads = 0;
-
-  override get(key: string): unknown {
-    this.reads += 1;
-    return super.get(key);
-  }
-}
-
 /** What the most expensive of these events costs, if each is committed alone. */
-function costOf(bench: OperatorBench, table: CountingTable, events: readonly ReturnType<typeof at>[]) {
+function costOf(bench: OperatorBench, table: StateTable, events: readonly ReturnType<typeof at>[]) {
   const most = { bytes: 0, writes: 0, reads: 0 };
   for (const event of events) {
     table.commit();
-    table.reads = 0;
-    bench.feed(event);
+    const reads = countReads(() => bench.feed(event));
     most.bytes = Math.max(most.bytes, JSON.stringify(table.changes()).length);
     most.writes = Math.max(most.writes, table.changedKeys);
-    most.reads = Math.max(most.reads, table.reads);
+    most.reads = Math.max(most.reads, reads);
   }
   return most;
 }
@@ -107,7 +98,7 @@ for (const [name, kind] of Object.entries({ tumbling: MINUTE, session: SESSION }
   t(
     `in a ${name} window with early results, an event costs the same after 20,000 values, which are freed in steps`,
     async () => {
-      const [table, draw] = [new CountingTable(), seededChance(3)];
+      const [table, draw] = [new StateTable(), seededChance(3)];
       const bench = await operatorBench(window, { ...kind, ...BOTH, early: true }, table);
       const events = (length: number) => Array.from({ length }, () => at(0, 100 + draw() * 200));
       bench.feed(...events(1000));
@@ -129,7 +120,7 @@ for (const [name, kind] of Object.entries({ tumbling: MINUTE, session: SESSION }
 }
 
 t('large sessions merge exactly, and no event writes more than a few hundred entries', async () => {
-  const table = new CountingTable();
+  const table = new StateTable();
   const bench = await operatorBench(window, { ...SESSION, ...BOTH, early: true }, table);
   const sessions = [range(0, 700), range(400, 1000), range(650, 900), range(-300, 450)];
   for (const [n, values] of sessions.entries()) bench.feed(...values.map((value) => at(n * 15, value)));
