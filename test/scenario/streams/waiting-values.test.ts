@@ -143,20 +143,20 @@ t(
   'values on disk continue after a restart, an erase, a growth and an outage, and the erased key leaves no trace',
   async () => {
     process.env.TK_TEST_OPERATOR_CACHE_BYTES = '20000';
-    const keyOf = (n: number): string => (n === 190 || n === 900 ? 'erased-key' : `k${n % 7}`);
+    const keyOf = (n: number): string => (n === 190 || n === 900 ? 'departed-user' : `k${n % 7}`);
     const events = upTo(3000).map((n) => at(n, keyOf(n), n));
     const first = await open(1000, 2);
     await workOff(first, events.slice(0, 600));
     await workOff(first, events.slice(600, 1200));
     await first.stop();
     const runtime = await open(1000, 2);
-    await runtime.erase('erased-key', { topics: ['out'] });
+    await runtime.erase('departed-user', { topics: ['out'] });
     const paths = readdirSync(folder.path, { recursive: true, encoding: 'utf8' }).map((name) =>
       join(folder.path, name),
     );
     const files = paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
     assert.equal(
-      files.filter((path) => readFileSync(path).includes('erased-key')),
+      files.filter((path) => readFileSync(path).includes('departed-user')),
       [],
     );
     await workOff(runtime, events.slice(1200, 2000));
