@@ -48,6 +48,7 @@ export class AtHand {
   hasFilledTime = false;
   /** Whether the value on its way has come from the state. */
   isInResult = false;
+  /** Whether a result may have taken time. */
   hasResults = false;
   #changedBefore = 0;
   /** The discards among the outputs that become dead letters. Null if there are none. */

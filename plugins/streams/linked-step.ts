@@ -130,7 +130,7 @@ export class LinkedStep implements StepNode {
     } catch (cause) {
       throw errorIn(node.name, cause);
     }
-    if (item.timeMs < watermarkMs) this.#onBehind(item, side);
+    if (item.timeMs < watermarkMs && node.isKeptLater) this.#onBehind(item, side);
   }
 
   /** Sets the step's scope. Earlier steps that still have values may hold its time back. */
@@ -166,8 +166,7 @@ export class LinkedStep implements StepNode {
 
   /** Most steps cannot tell what such a value has missed. So if it may spoil a table, it is a dead letter. */
   #onBehind(item: Item, side: number): void {
-    const { isKeptLater, plan } = this.node;
-    if (this.#hasRefused || !isKeptLater || !plan.orderedSides?.includes(side)) return;
+    if (this.#hasRefused || !this.node.plan.orderedSides?.includes(side)) return;
     if (!this.step.missesNothing?.(item, this.state)) this.refusePartly(item);
   }
 
@@ -312,7 +311,7 @@ export class LinkedStep implements StepNode {
       this.#reportFailed(result.type === 'lazy' ? result.build() : result, error);
     }
     atHand.isInResult = isInResult;
-    atHand.hasResults = true;
+    atHand.hasResults ||= result.type !== 'lazy';
   }
 
   /** Later steps get a copy, so that a dead letter has the result as it was. */

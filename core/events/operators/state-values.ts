@@ -81,8 +81,9 @@ export function copyOf<Value>(value: Value, isShared?: (object: object) => boole
 
 /** Most values have no object inside, and need no list of copies. */
 function isFlat(value: object): boolean {
-  if (!isPlain(value)) return false;
-  for (const name in value) if (typeof value[name] === 'object' && value[name] !== null) return false;
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  const members = value as Record<string, unknown>;
+  for (const name in members) if (typeof members[name] === 'object' && members[name] !== null) return false;
   return true;
 }
 

@@ -30,10 +30,10 @@ interface Weighing {
 /** Returns the function that gives a value's `Weighted`, or undefined if the rule leaves it out. */
 export function weighing(name: string, { of, weightOf, mayFall }: Weighing): UserFunction {
   const what = `${name}.weight`;
-  return (value, context): Weighted | undefined => {
-    const ranked = of(value, context) ?? null;
+  return (value, item): Weighted | undefined => {
+    const ranked = of(value, item) ?? null;
     if (ranked === null) return undefined;
-    const weight = weightOf === null ? 1 : checkedWeight(weightOf(value, context), what);
+    const weight = weightOf === null ? 1 : checkedWeight(weightOf(value, item), what);
     if (weight === null) return undefined;
     if (weight < 0 && !mayFall) throw new RangeError(`${what} is ${weight}, and may not be negative`);
     return [nameable(textOfValue(ranked), `${name}.of`), weight];

@@ -4,7 +4,7 @@ import { fields, number, partitionCheck, warnOnce } from 'threadkeeper/plugin';
 import { asKey } from '../../../core/events/envelope/parts.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { DEDUPE_EFFECTS, DEDUPE_MOVES, Duplicates, identityOfEntry } from '../../operators/shared/duplicates.ts';
-import { contextOf, type Item } from '../item.ts';
+import type { Item } from '../item.ts';
 import { NAME_OPTION, SPAN, type StepKind, type StepNode, userFunction, validated } from '../step.ts';
 import { checkStorable } from '../stored.ts';
 import { digestOf, Twins } from './twins.ts';
@@ -33,7 +33,7 @@ export const dedupe = {
         const checkPartition = partitionCheck(log, 'key and identity', 'duplicates pass');
         const warnAbsent = warnOnce(log);
         const isNew = (item: Item, node: StepNode): boolean => {
-          const own = identityOf === null ? [item.origin.source, item.id] : identityOf(item.value, contextOf(item));
+          const own = identityOf === null ? [item.origin.source, item.id] : identityOf(item.value, item);
           checkStorable(own ?? null, 'by');
           if (asKey(own) === null) {
             warnAbsent(`by has returned nothing for event ${item.id}: such values pass without a check for duplicates`);

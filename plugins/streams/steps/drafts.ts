@@ -8,13 +8,12 @@
 import type { RunningBatch } from '../../../core/events/operators/state-table.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { invariant } from '../../../core/kit/assert.ts';
-import { contextOf, type Item, type LentValue, withOwnValue } from '../item.ts';
+import { type Item, type LentValue, withOwnValue } from '../item.ts';
 import type { StepState } from '../step.ts';
 import { storable } from '../stored.ts';
-import type { ValueContext } from '../types.ts';
 import { hasMembers, OwnedJson } from './owned-json.ts';
 
-export type Add = (total: unknown, value: unknown, context: ValueContext) => unknown;
+export type Add = (total: unknown, value: unknown, item: Item) => unknown;
 
 export interface Drafted {
   /** Store it as it is, and give it to no function. */
@@ -81,7 +80,7 @@ class Draft {
     this.#lent?.beforeChange(before);
     this.#lent = null;
     this.#items.push(withOwnValue(item));
-    const returned = this.#add(before, item.value, contextOf(item));
+    const returned = this.#add(before, item.value, item);
     const total = this.#owned.take(returned);
     if (typeof total !== 'object' || total === null) return { total: storable(returned, 'the total'), lent: null };
     this.#continueWith(total);
@@ -123,7 +122,7 @@ class Draft {
     try {
       for (const item of this.#items.slice(base.count, count)) {
         const own = withOwnValue(item);
-        if (total !== undefined) total = owned.take(this.#add(total, own.value, contextOf(own)));
+        if (total !== undefined) total = owned.take(this.#add(total, own.value, own));
       }
       return total;
     } catch {

@@ -4,7 +4,6 @@
  */
 
 import { fields, flag, optional } from 'threadkeeper/plugin';
-import { contextOf } from '../item.ts';
 import { dropOf } from '../leaving.ts';
 import { passDrop, type Step, type StepKind, userFunction, validated } from '../step.ts';
 import { lowestRankAfter, type Origin } from './origin.ts';
@@ -24,7 +23,7 @@ export const filter = {
     const reason = origin?.kind === 'window' ? 'withdrawn' : 'dropped';
     const step: Step = {
       push(item, node) {
-        if (accepts(item.value, contextOf(item))) node.next(item);
+        if (accepts(item.value, item)) node.next(item);
         else if (deletes) node.drop(dropOf(item, reason, fromMsOf(item)));
       },
       drop: passDrop,

@@ -25,7 +25,7 @@ import {
   withGroupEntries,
 } from '../aggregates/groups.ts';
 import { shapeOf } from '../changed-steps.ts';
-import { contextOf, type Item, isoOf } from '../item.ts';
+import { type Item, isoOf } from '../item.ts';
 import { OddAggregates } from '../notices/odd-aggregates.ts';
 import {
   type Drop,
@@ -182,7 +182,7 @@ class GroupedTable implements Step {
 
   #joined(item: Item, { state, isErased }: StepNode): Row {
     const { rankMs } = item;
-    const given = this.#groupOf(item.value, contextOf(item)) ?? null;
+    const given = this.#groupOf(item.value, item) ?? null;
     if (given === null) return { rankMs };
     const group = keyIn(given, 'the group');
     if (isErased?.(group, item)) return { rankMs };

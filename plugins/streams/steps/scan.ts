@@ -7,7 +7,7 @@
  */
 
 import { fields, partitionCheck } from 'threadkeeper/plugin';
-import { asResultOf, contextOf } from '../item.ts';
+import { asResultOf } from '../item.ts';
 import { Seed } from '../seed.ts';
 import { NAME_OPTION, type StepKind, userFunction, validated } from '../step.ts';
 import { storable } from '../stored.ts';
@@ -40,7 +40,7 @@ export const scan = {
             const before = totals.valueIn(cell, timeMs);
             // Null unless the total is a draft. Without a key it never is: `keep` would discard it, and a discard needs its own copy.
             const drafted = isOnlyKept && key !== '' ? addToDraft(add, seed.orStored(before), item, state) : null;
-            const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
+            const total = drafted === null ? add(seed.totalAfter(before), item.value, item) : drafted.total;
             const newestMs = totals.write(
               state,
               key,

@@ -1,7 +1,7 @@
 /** The steps without state, between `from` and `to`. */
 
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { contextOf, type Item, ItemContext, keepsRecord, withId, withKey, withValue } from '../item.ts';
+import { type Item, ItemContext, keepsRecord, withId, withKey, withValue } from '../item.ts';
 import { passDrop, type Step, type StepKind, type StepPlan, synchronous, userFunction } from '../step.ts';
 
 /** It also ends an endless generator. */
@@ -21,7 +21,7 @@ export const map = {
   plan(given: unknown) {
     const change = userFunction(given, 'its argument');
     return passingDrops((item, node) => {
-      const value = change(item.value, contextOf(item));
+      const value = change(item.value, item);
       node.next(keepsRecord(item, value) ? item : withValue(item, value));
     });
   },
@@ -32,7 +32,7 @@ export const tap = {
   plan(given: unknown) {
     const look = userFunction(given, 'its argument');
     return passingDrops((item, node) => {
-      look(item.value, contextOf(item));
+      look(item.value, item);
       node.next(item);
     });
   },
@@ -73,7 +73,7 @@ export const keyBy = {
   plan(given: unknown) {
     const keyOf = userFunction(given, 'its argument');
     return stateless((item, node) => {
-      const key = keyIn(keyOf(item.value, contextOf(item)), 'the key');
+      const key = keyIn(keyOf(item.value, item), 'the key');
       if (!node.isErased?.(key, item)) node.next(withKey(item, key));
     });
   },

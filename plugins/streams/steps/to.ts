@@ -5,7 +5,7 @@ import { isTombstone, withRecordOf } from '../../../core/events/envelope/forward
 import { jsonLossIn } from '../../../core/events/envelope/json-change.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { topicName, writeEvent } from '../../../core/hooks/topic-definition.ts';
-import { contextOf, eventOf, hasOnlyBytes, type Item, type OpenEvent } from '../item.ts';
+import { eventOf, hasOnlyBytes, type Item, type OpenEvent } from '../item.ts';
 import { type Step, type StepKind, synchronous, userFunction, validated } from '../step.ts';
 
 const OPTIONS = fields({ type: optional(text()), tombstones: flag(false) });
@@ -68,7 +68,7 @@ function asTombstone(event: CloudEvent, { cause, isOriginal }: Item): CloudEvent
 function ownIdBy(given: unknown): (item: Item) => string {
   const idOf = userFunction(given, 'id');
   return (item) => {
-    const id = idOf(item.value, contextOf(item));
+    const id = idOf(item.value, item);
     if ((typeof id === 'string' && id !== '') || Number.isFinite(id)) return String(id);
     throw new TypeError(`expected a non-empty string or a number as the id, found ${JSON.stringify(id)}`);
   };
