@@ -4,7 +4,7 @@
  *     { "use": "lookup", "options": { "table": { "part": "type", "is": "customer" }, "as": "customer" } }
  *
  * A row is the event's data. Null data deletes the row, and binary data appears as `{ "data_base64": … }`. Table events are not passed on.
- * Rows and events must be in the same topic, keyed by the join key: use [`merge`](joins.md#joins-in-the-rc-file) to bring them there.
+ * Rows and events must be in the same topic: use [`merge`](joins.md#joins-in-the-rc-file) to bring them there.
  * An event whose `by` part is absent, `null` or empty matches no row. A
  * row without that part is [discarded](windows.md#late-values).
  *
@@ -48,7 +48,7 @@ import { inTimeOrder } from './shared/time-order.ts';
 const shape = {
   /** Selects the events that are rows. */
   table: condition(),
-  /** Part of the event that identifies its row. */
+  /** Part of the event that identifies its row. With another than the key, it gathers the events [from all partitions](streams.md#partitions). */
   by: text('partitionkey'),
   /** Field of the event's data to put the row in. */
   as: text('row'),

@@ -275,7 +275,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     'plugins/workflow/check/snapshot.ts',
   ),
   // It asks for the keys of a definition's entries before any step exists.
-  appFile('services/catalog/join-obstacles.ts', 'plugins/streams/entries.ts'),
+  appFile('services/catalog/join-obstacles.ts', 'plugins/streams/entries.ts', 'plugins/operators/window/moves.ts'),
   appFile('services/catalog/app-pipelines.ts', 'plugins/workflow/life/expiry.ts'),
   // It starts the app's own thread, which runs another one of it.
   appFile('start/define-app/shared-app.ts', 'runtime/app/start/own-thread/'),

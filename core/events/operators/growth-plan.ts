@@ -30,7 +30,7 @@ export interface Growth {
 export interface PlacedOperator {
   /** In the change log. */
   readonly name: string;
-  /** Its position in the chain. */
+  /** The index of its table. */
   readonly at: number;
   readonly operator: {
     keyOfEntry?(name: string): string | null;
@@ -40,6 +40,8 @@ export interface PlacedOperator {
   };
   /** Why its keys are not those of the topic's events, and what to do about it. Null if they are. */
   readonly obstacle: string | null;
+  /** If all partitions become one, it takes each key's entries from any of them. */
+  readonly joinsParts?: boolean;
 }
 
 const PAGE_NAMES = 250;
@@ -80,6 +82,7 @@ export function keysOfPlaced(placed: PlacedOperator, { key: name, value }: Logge
 type Fate = 'stay' | 'stray' | 'blocked' | number;
 
 export function fateOf(placed: PlacedOperator, key: string, partition: number, { from, to }: Growth): Fate {
+  if (to === 1 && placed.joinsParts === true) return partition === 0 ? 'stay' : 0;
   if (placed.obstacle !== null) return 'blocked';
   if (key === '') return 'stay';
   if (partitionOfKey(key, from) !== partition) return 'stray';
@@ -119,7 +122,11 @@ export function* movesOutOf(
       const table = tables[target] as StateTable;
       // A growth waits until all partitions have caught up. Those that become one may each have a backlog.
       if (name === CLOCK_ENTRY && growth.to < growth.from) table.put(name, earlierClock(table.get(name), value));
-      else adopt({ name, value, hasKey, growth: growth.from, partition, outOfOrderMs, source }, table);
+      else
+        adopt(
+          { name, value, hasKey, growth: growth.from, partition, outOfOrderMs, source, isJoin: growth.to === 1 },
+          table,
+        );
       if (hasKey) {
         onLeaving?.(name, source);
         source.delete(name);

@@ -13,6 +13,8 @@ export interface MovedEntry {
   readonly partition: number;
   /** That of the operator's clock, if a hold can keep it back. */
   readonly outOfOrderMs: number;
+  /** @internal All partitions become one, so the table may have another part of the same entry. */
+  readonly isJoin?: boolean;
   /** @internal The table that it comes from. */
   readonly source?: Pick<StateStore, 'get'>;
 }

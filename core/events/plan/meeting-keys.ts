@@ -30,7 +30,10 @@ export function meetingIn(operators: readonly StepShape[]): Meeting | null {
     (rekeyedAt >= 0 && at > rekeyedAt && hasState(one)) ||
     (at < lastTable && otherKeyOf(one) !== null);
   const at = operators.findIndex(meets);
-  return at < 0 ? null : { at, by: null };
+  if (at >= 0) return { at, by: null };
+  const withBy = operators.map(otherKeyOf);
+  const first = withBy.findIndex((by) => by !== null);
+  return first < 0 ? null : { at: first, by: withBy[first] ?? null };
 }
 
 function rekeys(step: StepShape): boolean {

@@ -8,8 +8,8 @@
  *
  * Choose one of `tumbling`, `hopping`, `days`, `months` and `session`. A window emits an event whose data has `{ key, start, end }` and the
  * aggregates. Its time is the end of the window, and its key is the group. Tumbling and hopping windows are aligned to the Unix epoch in
- * UTC. If late events update a window, it is emitted again with `revision` 1, 2 … in its data. All events of a group must be in the same
- * partition. Events without the `by` part form a group with the empty key.
+ * UTC. If late events update a window, it is emitted again with `revision` 1, 2 … in its data. With `by`, it gathers a group's
+ * events [from all partitions](streams.md#partitions). Events without the `by` part form a group with the empty key.
  *
  * | rule of `aggregates` | result |
  * |---|---|
@@ -70,6 +70,7 @@ import { keepsOnlyNumbers } from './aggregates.ts';
 import { hasClosedFirst } from './grids.ts';
 import { faultOf, LAYOUT_EFFECTS, LAYOUT_FIELDS, layoutOf } from './layout.ts';
 import { holdsOf } from './outlook.ts';
+import { joiningParts } from './parts.ts';
 import { eventOf } from './results.ts';
 import { countDue, WINDOW_ENTRIES, Windowing } from './windowing.ts';
 import type { TimedValue, WindowResult } from './windows.ts';
@@ -124,6 +125,7 @@ export default defineOperator({
       results.map((result) => ({ event: eventOf(result, form, timeMs), topic: null, isResult: true }));
     return {
       ...WINDOW_ENTRIES,
+      moves: joiningParts((state) => windowing.layoutIn(state)),
       apply(event, scope) {
         // Its closed windows stay closed, and its open ones would count it twice.
         const redriven = lackingStepsIn(event);

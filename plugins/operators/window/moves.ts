@@ -1,6 +1,6 @@
 /** How windows move to other partitions when their topic grows. Each partition numbers its sets and series itself, so those get new ids. */
 
-import { adoptEntry, type EntryMoves } from '../../../core/events/operators/moved-entries.ts';
+import { adoptEntry, type EntryMoves, type MovedEntry } from '../../../core/events/operators/moved-entries.ts';
 import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { CHANGE_ENTRY, type StoredWindow } from './changes.ts';
 import { adoptNotes, LISTED_ENTRY, NOTES_ENTRY } from './closed-windows.ts';
@@ -9,12 +9,12 @@ import { movedPieceEntry, withMovedSets } from './pieces.ts';
 
 export const WINDOW_MOVES: EntryMoves = {
   adopt(entry, state) {
-    const { value, hasKey, growth, partition } = entry;
+    const { value, hasKey, growth } = entry;
     // Its own partition gives it to all heirs. Passing it on would double the copies with each partition.
     if (!hasKey && entry.name.includes(`.${growth}-`)) return;
     if (entry.name === NOTES_ENTRY) return adoptNotes(state, value);
     if (entry.name === LISTED_ENTRY) return;
-    const origin = `${growth}-${partition}`;
+    const origin = originOf(entry);
     const name = movedPaneEntry(entry.name, origin);
     adoptEntry(
       { ...entry, ...(movedPieceEntry(name, value, origin) ?? { name, value: movedWindow(value, origin) }) },
@@ -24,8 +24,12 @@ export const WINDOW_MOVES: EntryMoves = {
   isLayout: (name) => name === CHANGE_ENTRY || name === DEFINITION_ENTRY,
 };
 
+export function originOf({ growth, partition }: MovedEntry): string {
+  return `${growth}-${partition}`;
+}
+
 /** Any other value stays as it is. */
-function movedWindow(value: unknown, origin: string): unknown {
+export function movedWindow(value: unknown, origin: string): unknown {
   const { sum, others } = (value ?? {}) as Partial<StoredWindow & { readonly others: readonly unknown[] }>;
   if (sum === undefined) return value;
   return {

@@ -10,6 +10,7 @@ import { PluginError } from '../../../core/kit/errors.ts';
 import type { NoticeBoard } from '../../events/shared/notice-board.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { type CheckedPipeline, stepThreadsOf } from '../base/config/check-pipelines.ts';
+import { checkMeeting } from '../base/config/merged-operators.ts';
 import type { GeneratorLease } from '../base/config/sharing.ts';
 import type { Topic } from '../base/topics/topic.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
@@ -116,6 +117,7 @@ export async function makeStreamRunner(
   services: StreamServices,
 ): Promise<OperatorRunner> {
   const { config } = checked;
+  checkMeeting(config, services.topics.partitionCountOf(config.topic) ?? 1);
   const all = () => services.pipelines().map((one) => one.config);
   const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
   const isWritten = (topic: string) => services.merges().isWritten(topic);

@@ -13,11 +13,12 @@ import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
-import { withMergedOperators, withOnePartition } from '../../../pipelines/base/config/merged-operators.ts';
+import { needsMerge, withMergedOperators, withOnePartition } from '../../../pipelines/base/config/merged-operators.ts';
 import type { Config, PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
 import { type Placement, placementPath } from '../../../pipelines/streams/growth/placement.ts';
 import { livePipelines } from './absent-pipelines.ts';
+import { readPartitionCounts } from './partition-counts.ts';
 
 const JOIN = 'merge';
 
@@ -42,6 +43,15 @@ export async function withFormerMerges(config: Config, entries: readonly Catalog
   return result;
 }
 
+/** For operators on a `log` topic that has more partitions than the configuration says. */
+export async function withNeededMerges(config: Config, znodes: EventZnodes): Promise<Config> {
+  const gathering = config.pipelines.filter((one) => one.propagator.use === 'log' && needsMerge(one, 2));
+  const counts = gathering.length === 0 ? [] : await readPartitionCounts(znodes);
+  return gathering
+    .filter((one) => counts.some(({ topic, partitions }) => topic === one.topic && partitions > 1))
+    .reduce((result, pipeline) => withMergedOperators(result, pipeline), config);
+}
+
 /** False also for a merge that has never begun, such as one that was held. */
 export async function hasMerged({ storedName, topic }: CatalogEntry, znodes: EventZnodes): Promise<boolean> {
   if (topic !== mergedTopicOf(storedName)) return false;
@@ -52,9 +62,8 @@ export async function hasMerged({ storedName, topic }: CatalogEntry, znodes: Eve
 
 function merging(config: Config, pipeline: PipelineConfig, { place, earlier }: CatalogEntry): Config {
   if (definedSteps(pipeline) === null) {
-    const { topic, propagator } = pipeline;
-    if (propagator.use !== (place ?? earlier.at(-1))?.propagator) return config;
-    return withMergedOperators(config, pipeline, config.topics[topic] ?? { key: 'propagator', propagator });
+    const isSamePlace = pipeline.propagator.use === (place ?? earlier.at(-1))?.propagator;
+    return isSamePlace ? withMergedOperators(config, pipeline) : config;
   }
   const topic = mergedTopicOf(pipeline.name);
   const known = [
@@ -103,7 +112,10 @@ export async function joinRefusals(join: Join, host: JoinHost): Promise<readonly
   return [{ key: wanted?.key ?? 'pipelines', expected: 'a change that keeps the pipeline running (strict)', found }];
 }
 
-async function obstacleTo({ change: { after }, propagator, from }: Join, host: JoinHost): Promise<string | null> {
+async function obstacleTo(
+  { change: { after, wanted }, propagator, from }: Join,
+  host: JoinHost,
+): Promise<string | null> {
   const { znodes, own } = host;
   const runners = (names: readonly string[]) => names.filter((name) => hasName(after, name)).length;
   if (runners(await livePipelines(znodes)) > runners(own))
@@ -113,7 +125,10 @@ async function obstacleTo({ change: { after }, propagator, from }: Join, host: J
   const { JoinObstacles } = await import('./join-obstacles.ts');
   const obstacles = new JoinObstacles(from, leftBehindBy);
   await host.scan({ propagator, topic: stateTopicOf(after.storedName) }, (events) => obstacles.take(events));
-  const waysOut = `Put the new steps into a second stream. Or deploy once with "strict": false, and run "threadkeeper events reprocess ${after.name}"`;
+  const aside = wanted?.isDefined
+    ? 'Put the new steps into a second stream'
+    : 'Put the operator that needs this into a second pipeline';
+  const waysOut = `${aside}. Or deploy once with "strict": false, and run "threadkeeper events reprocess ${after.name}"`;
   return obstacles.first && `${obstacles.first}. ${waysOut}`;
 }
 

@@ -73,6 +73,7 @@ import {
   opsOfJoin,
   opsOfSeparations,
   withFormerMerges,
+  withNeededMerges,
 } from './merging.ts';
 import { oldKeepNamesOf } from './old-keep-names.ts';
 import { readPartitionCounts } from './partition-counts.ts';
@@ -295,7 +296,7 @@ export class PipelineCatalog implements CatalogAccess {
   async withStoredNames(written: Config, origin: string): Promise<Config> {
     if (written.pipelines.length === 0) return written;
     const { entries } = await readCatalog(this.#znodes);
-    const config = await withFormerMerges(written, entries, this.#znodes);
+    const config = await withNeededMerges(await withFormerMerges(written, entries, this.#znodes), this.#znodes);
     const { changes, problems } = changeCatalog(entries, wantedBy(config));
     if (problems.length > 0) throw new ConfigError(problems.map((problem) => ({ origin, ...problem })));
     return withStoredNames(config, new Map(changes.map(({ after }) => [after.name, after])));

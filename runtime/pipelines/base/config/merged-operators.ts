@@ -20,9 +20,10 @@ import type { Config, PipelineConfig, StepConfig, TopicConfig } from './pipeline
 
 type Flow = Pick<Config, 'topics' | 'pipelines'>;
 
-export function needsMerge(pipeline: PipelineConfig): boolean {
+/** @param partitions  of its topic. Default: as the configuration says */
+export function needsMerge(pipeline: PipelineConfig, partitions = partitionsOf(pipeline.propagator)): boolean {
   const meeting = meetingIn(pipeline.operators);
-  return meeting !== null && canMerge(pipeline) && (meeting.by === null || partitionsOf(pipeline.propagator) !== 1);
+  return meeting !== null && canMerge(pipeline) && (meeting.by === null || partitions !== 1);
 }
 
 function canMerge({ generator, propagator, overflow }: PipelineConfig): boolean {
@@ -36,12 +37,10 @@ function partitionsOf({ use, options }: StepConfig): number | null {
 
 /** For operators that would give wrong results, because they cannot merge. */
 export function meetingProblems(pipeline: PipelineConfig, index: number): Omit<ConfigProblem, 'origin'>[] {
-  const { operators, generator, propagator, topic } = pipeline;
+  const { operators, propagator, topic } = pipeline;
   const [meeting, partitions] = [meetingIn(operators), partitionsOf(propagator) ?? 1];
   if (meeting === null || partitions === 1 || canMerge(pipeline) || mayShareKey(pipeline, meeting)) return [];
-  const remedy = ['log', 'kafka'].includes(propagator.use)
-    ? `no ${generator === null ? 'overflow' : 'generator'}, which needs a pipeline of its own then`
-    : 'the propagator log or kafka';
+  const remedy = remedyFor(pipeline, meeting.by);
   const expected = `one partition, or ${remedy}, because ${operators[meeting.at]?.use} needs the events of all partitions`;
   return [
     {
@@ -50,6 +49,20 @@ export function meetingProblems(pipeline: PipelineConfig, index: number): Omit<C
       found: `${partitions} partitions in topic ${topic}`,
     },
   ];
+}
+
+/** For a topic that has more partitions than the configuration says. With `by` alone, the operator warns. @throws RangeError */
+export function checkMeeting(pipeline: PipelineConfig, partitions: number): void {
+  const meeting = partitions > 1 ? meetingIn(pipeline.operators) : null;
+  if (meeting?.by !== null) return;
+  const why = `${pipeline.operators[meeting.at]?.use} needs the events of all ${partitions} partitions of topic ${pipeline.topic}`;
+  throw new RangeError(`pipeline ${pipeline.name}: expected ${remedyFor(pipeline, null)}, because ${why}`);
+}
+
+function remedyFor({ generator, propagator }: PipelineConfig, by: string | null): string {
+  if (generator !== null && by !== null) return `a generator whose key is ${by}`;
+  if (!['log', 'kafka'].includes(propagator.use)) return 'the propagator log or kafka';
+  return generator === null ? 'the overflow wait' : 'no generator, which needs a pipeline of its own then';
 }
 
 /** Whether the pipeline's generator may give its events that part as their key. The operator warns if it sees otherwise. */
@@ -65,7 +78,7 @@ function mayShareKey({ generator, operators }: PipelineConfig, { at, by }: { at:
 export function withMergedOperators<Whole extends Flow>(
   flow: Whole,
   pipeline: PipelineConfig,
-  input: TopicConfig,
+  input: TopicConfig = flow.topics[pipeline.topic] ?? { key: 'propagator', propagator: pipeline.propagator },
 ): Whole {
   const topic = mergedTopicOf(pipeline.name);
   const propagator = withOnePartition(pipeline.propagator);

@@ -46,7 +46,7 @@ export async function reprocessSeparately(
 }
 
 /** The running configuration without the pipeline's merge. Null unless it only goes on merging. */
-function separated({ config, checked }: RunningPipelines, name: string): Config | null {
+function separated({ config, checked, services }: RunningPipelines, name: string): Config | null {
   const own = checked.pipelines.find((one) => one.config.name === name);
   if (own === undefined || !isMergedDefinition(own.config)) return null;
   const [topic = ''] = inputsOf(own.config);
@@ -54,7 +54,7 @@ function separated({ config, checked }: RunningPipelines, name: string): Config 
   if (input === undefined) return null;
   const separate = { topic, propagator: input.propagator, generator: null };
   const stillMerges = own.config.generator?.isOfOperators
-    ? needsMerge({ ...own.config, ...separate })
+    ? needsMerge({ ...own.config, ...separate }, services.topics.partitionCountOf(topic) ?? null)
     : own.operators[0]?.recipe.backfill?.(false).isMerged !== false;
   if (stillMerges) return null;
   const { [own.config.topic]: _, ...topics } = config.topics;

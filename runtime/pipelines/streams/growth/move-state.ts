@@ -36,7 +36,9 @@ export async function moveState(parts: GrowthParts, growth: Growth, assignment: 
       count += Number(step.hasKey);
       changes += CHANGES_PER_STEP;
       chars += JSON.stringify(step.value)?.length ?? 0;
-      if (changes + CHANGES_PER_STEP <= changesMax && chars < CHARS_MAX) continue;
+      // Two parts of a window may move many pieces when they join.
+      const isCrowded = (all[0] as PartitionState).changedKeys > changesMax / 2;
+      if (changes + CHANGES_PER_STEP <= changesMax && chars < CHARS_MAX && !isCrowded) continue;
       await commit(parts, all, assignment);
       [changes, chars] = [0, 0];
     }

@@ -34,9 +34,13 @@ const KEY_EARLIER = `Set that key before the events reach the topic. ${UNTIL_CLO
 
 export function placedOperatorsOf(parts: GrowthParts): readonly PlacedOperator[] {
   const names = loggedNames(parts.links);
-  return parts.links.flatMap(({ operator, isStateless }, at) =>
-    isStateless === true ? [] : { name: names[at] ?? '', at, operator, obstacle: obstacleAt(parts, at) },
-  );
+  // Once the partitions are merged, only their tables are left to join. The catalog has checked that they can be.
+  const isMerged = isMergedDefinition(parts.config);
+  return parts.links.flatMap(({ operator, isStateless }, at) => {
+    if (isStateless === true) return [];
+    const obstacle = isMerged ? null : obstacleAt(parts, at);
+    return { name: names[at] ?? '', at, operator, obstacle, joinsParts: operator.steps === undefined };
+  });
 }
 
 /** By what the operators declare. */

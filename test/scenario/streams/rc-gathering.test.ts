@@ -1,0 +1,101 @@
+/** The option `by` of `window`, `join` and `lookup` gathers events from all partitions. */
+
+import { defineGenerator, defineOperator } from '../../../core/hooks/index.ts';
+import type { Runtime } from '../../../runtime/app/index.ts';
+import { testTopology } from '../../../runtime/app/testing.ts';
+import { SITE_EVENTS, SITE_OPERATORS } from '../../support/site-operators.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { readVisible } from '../../support/topic-progress.ts';
+import { unchecked } from '../../support/unchecked.ts';
+import { Site } from './backfill-support.ts';
+
+const t = suite('scenario/streams/rc-gathering', { timeoutMs: 120_000 });
+const site = new Site();
+t.after.each(() => site.close());
+t.after(() => site.directory.remove());
+
+/** A pipeline with a generator does not merge. */
+const IDLE = defineGenerator({ name: 'idle', async *generate() {} });
+const [BEFORE, AFTER] = [SITE_EVENTS.slice(0, 120), SITE_EVENTS.slice(120)];
+
+function deploy(partitions: number | undefined, operators: Readonly<Record<string, readonly object[]>>, more?: object) {
+  const pipelines = Object.entries(operators).map(([name, own]) => ({
+    name,
+    topic: 'in',
+    operators: own,
+    to: name,
+    ...more,
+  }));
+  return site.deploy(unchecked(null), { topics: { in: { partitions } }, pipelines });
+}
+
+async function feed(app: Runtime, events: typeof SITE_EVENTS): Promise<void> {
+  await app.publish('in', events);
+  for (const { name } of app.pipelines.config.pipelines) await app.catchUp(name);
+}
+
+async function resultsOf(app: Runtime): Promise<Record<string, string[]>> {
+  const all: Record<string, string[]> = {};
+  for (const { name } of app.pipelines.config.pipelines) {
+    const results: string[] = [];
+    await readVisible(app, name, ({ event }) => results.push(`${event.id} ${JSON.stringify(event.data)}`));
+    all[name] = results.sort();
+  }
+  return all;
+}
+
+async function inOnePartition(): Promise<Record<string, string[]>> {
+  const app = await deploy(1, SITE_OPERATORS);
+  await feed(app, SITE_EVENTS);
+  const results = await resultsOf(app);
+  await site.close();
+  for (const [name, own] of Object.entries(results)) assert.ok(own.length > 0, name);
+  return results;
+}
+
+t('four partitions give the results of one, also if the configuration does not name them', async () => {
+  const wanted = await inOnePartition();
+  await (await deploy(4, {})).publish('in', SITE_EVENTS);
+  const app = await deploy(undefined, SITE_OPERATORS);
+  await feed(app, []);
+  assert.equal(await resultsOf(app), wanted);
+});
+
+t('a deploy that begins to gather joins the parts of each open window', async () => {
+  const { join: _, lookup: __, ...windows } = SITE_OPERATORS;
+  const wanted = await inOnePartition();
+  await feed(await deploy(4, windows, { generator: IDLE }), BEFORE);
+  const app = await deploy(4, windows);
+  await feed(app, AFTER);
+  for (const [name, results] of Object.entries(await resultsOf(app))) assert.equal(results, wanted[name], name);
+});
+
+t("a deploy is refused if it would have to join the entries of a user's operator", async () => {
+  const counting = defineOperator({
+    name: 'counting',
+    create: () => ({
+      apply(event, { state }) {
+        state.put('count', Number(state.get('count') ?? 0) + 1);
+        return [{ event, topic: null }];
+      },
+    }),
+  });
+  await feed(await deploy(4, { p: [counting] }), BEFORE);
+  await assert.rejects(
+    deploy(4, { p: [counting, ...SITE_OPERATORS.tumbling] }),
+    /operator counting has the entry "count" in several/,
+  );
+});
+
+t('where nothing can merge the partitions, by is refused', async () => {
+  const start = (propagator: string, more?: object) => {
+    const pipeline = { name: 'p', topic: 'in', operators: SITE_OPERATORS.tumbling, to: 'out', ...more };
+    return testTopology(
+      unchecked({ propagator: { use: propagator, options: { partitions: 2 } }, pipelines: [pipeline] }),
+    );
+  };
+  await assert.rejects(start('memory'), /one partition, or the propagator log or kafka, because window needs/);
+  await assert.rejects(start('log', { generator: { use: 'stdin' } }), /a generator whose key is data.site/);
+});
+
+t.run();
