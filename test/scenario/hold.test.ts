@@ -196,7 +196,7 @@ t('a window over windows waits for the window of a quiet partition, and that is 
     name: 'first',
     topic: 'raw',
     to: 'a',
-    operators: [window({ idleMs: 90_000 }), { use: 'map', options: { time: 'data.start' } }],
+    operators: [window({ by: 'partitionkey', idleMs: 90_000 }), { use: 'map', options: { time: 'data.start' } }],
   };
   const topology = await open([first, counting()], { topics: { raw: FOUR, a: {} } });
   await topology.publish('raw', [at(1, KEYS[0]), ...[2, 12, 22].map((second) => at(second, KEYS[1]))]);
