@@ -39,6 +39,7 @@ interface Chain {
   window(kind: Options, options: Options): { aggregate(rules: Options): Chain };
   groupBy(group: Read, options: Options): { aggregate(rules: Options): Chain };
   keep(options: Options): Chain;
+  to(topic: string): Chain;
 }
 
 interface Translation {
@@ -86,13 +87,17 @@ export function callsFor(operators: readonly ListedOperator[], surroundings: Sur
       : one;
   const calls = callsOf((from) => {
     const source = from(topic, timeOptionsOf(windows)) as unknown as Chain;
-    operators.reduce((chain, one) => (TRANSLATIONS[one.name] as Translation).add(chain, named(one)), source);
-  }).map((call) => withOutline(withNullSums(call), before));
-  if (!passesOn) return calls;
-  // `keep` passes nothing on itself, so its values are those of the step before it.
-  const last = calls.findLastIndex(({ kind }) => kind !== 'keep');
+    const last = operators.reduce(
+      (chain, one) => (TRANSLATIONS[one.name] as Translation).add(chain, named(one)),
+      source,
+    );
+    // It only marks the place of `passingOn`.
+    if (passesOn) last.to(`${topic}.next`);
+  });
   const origin = operators.findLast(({ name }) => name === 'window' || name === 'groupBy');
-  return [...calls, { kind: 'to', plan: passingOn(origin), inputs: [last], args: [], options: [] }];
+  return calls.map((call) =>
+    call.kind === 'to' ? { ...call, plan: passingOn(origin) } : withOutline(withNullSums(call), before),
+  );
 }
 
 /** Without those that are not set, because steps take undefined for that. */
