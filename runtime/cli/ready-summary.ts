@@ -5,7 +5,7 @@ import { flowOf } from '../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../core/events/plan/outline.ts';
 import type { RunningPorts } from '../app/assembly/parts/part.ts';
 import type { ReadyReport } from '../app/start/start-runtime.ts';
-import { mergedInputOf } from '../pipelines/base/config/merged-operators.ts';
+import { writtenTopicOf } from '../pipelines/base/config/merged-operators.ts';
 import type { Config, PipelineConfig, StepConfig } from '../pipelines/base/config/pipeline-config.ts';
 import { printable } from './base/printing.ts';
 
@@ -110,7 +110,7 @@ function stepsOf({ name, topic, generator, operators, handler, to }: PipelineCon
     return `${name}: ${defined.join(' → ')}`;
   const steps = [
     generator === null || generator.isOfOperators
-      ? `topic ${mergedInputOf(generator) ?? topic}`
+      ? `topic ${writtenTopicOf({ topic, generator })}`
       : `${generator.use}${addressOf(generator)}`,
     ...(defined ?? operators.map(({ use }) => use)),
     ...(handler === null ? [] : [handler.use]),

@@ -22,9 +22,12 @@ interface JoinedTable {
 /** A value that another thread has encoded. Most are replaced before their commit, and are never parsed. */
 export class EntryText {
   readonly text: string;
+  /** Why its thread has found that a user's operator must not store the value. */
+  readonly problem: string | null;
 
-  constructor(text: string) {
+  constructor(text: string, problem: string | null = null) {
     this.text = text;
+    this.problem = problem;
   }
 }
 

@@ -133,3 +133,9 @@ function shallowCopyOf(value: object): object {
 function isPlain(value: object): value is Record<string, unknown> {
   return Object.getPrototypeOf(value) === Object.prototype;
 }
+
+/** Null unless a user's operator has stored a value that would be another after a restart. */
+export function problemOfEntry(operator: string, key: string, value: unknown): string | null {
+  if (value === undefined || survivesJson(value)) return null;
+  return unstorableIn(value, `the entry ${JSON.stringify(key)} of operator ${operator}`);
+}

@@ -38,6 +38,7 @@ import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { canonicalJson } from '../../../core/kit/json-text.ts';
 import { type Seams, systemTimer } from '../../events/shared/seams.ts';
 import { type CheckedPipeline, hasKeyState } from '../base/config/check-pipelines.ts';
+import { writtenTopicOf } from '../base/config/merged-operators.ts';
 import type { Topic } from '../base/topics/topic.ts';
 import type { Topics } from '../base/topics/topics.ts';
 import type { Sink } from './sink.ts';
@@ -137,8 +138,8 @@ export class Requests {
   handling(topic: string): readonly CheckedPipeline[] {
     const all = this.#options.pipelines();
     return all.filter(
-      ({ config: { storedName, topic: own, to }, operators, handler }) =>
-        own === topic &&
+      ({ config, config: { storedName, to }, operators, handler }) =>
+        writtenTopicOf(config) === topic &&
         (handler !== null || to === handlerPipelineOf(storedName) || hasKeyState({ operators, handler })),
     );
   }
@@ -295,7 +296,7 @@ export class Requests {
   dedupeMsOf(replyTopic: string): number {
     const { pipelines, topics } = this.#options;
     const replier = pipelines().find(({ config }) => replyTopicOf(config.storedName) === replyTopic);
-    return (replier && topics.get(replier.config.topic)?.propagator.dedupeMs()) ?? 0;
+    return (replier && topics.get(writtenTopicOf(replier.config))?.propagator.dedupeMs()) ?? 0;
   }
 
   /** A job or a workflow replies with what its code has thrown. The `cause` tells that from an error that is meant for the caller. */
@@ -352,7 +353,7 @@ export class Requests {
   async #send(replier: CheckedPipeline, id: string, send: () => Promise<void>): Promise<void> {
     const { isShared, topics } = this.#options;
     // Before the request is sent, or its reply could pass unseen.
-    if (isShared && topics.named(replier.config.topic).propagator.hasCursor)
+    if (isShared && topics.named(writtenTopicOf(replier.config)).propagator.hasCursor)
       await this.#follow(await this.topicOf(replier));
     if (fingerprintIn(id) === undefined) return await send();
     if (this.#deliverEarlier(replier, id)) return;

@@ -87,6 +87,14 @@ t("a deploy is refused if it would have to join the entries of a user's operator
   );
 });
 
+t('a request gets its reply, with a row from another partition', async () => {
+  const handler = ({ data }: { readonly data: unknown }) => ({ reply: data });
+  const app = await deploy(4, { p: SITE_OPERATORS.lookup }, { to: undefined, handler });
+  await feed(app, SITE_EVENTS.slice(0, 1));
+  const reply = await app.request('in', { type: 'odd', partitionkey: 'other', data: { site: 'busy' } });
+  assert.equal(reply, { site: 'busy', row: SITE_EVENTS[0]?.data });
+});
+
 t('where nothing can merge the partitions, by is refused', async () => {
   const start = (propagator: string, more?: object) => {
     const pipeline = { name: 'p', topic: 'in', operators: SITE_OPERATORS.tumbling, to: 'out', ...more };

@@ -1,5 +1,7 @@
 /** The operators `keep`, `keyBy` and `groupBy` of an rc file, and its `threads`. */
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { testTopology } from '../../../runtime/app/testing.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -179,6 +181,19 @@ t('operators with state continue on threads, and back on the main thread', async
     sums,
     KEYS.map(() => 15),
   );
+});
+
+t("on a thread, a user's operator fails only the event for which it stores no plain JSON", async () => {
+  const path = join(site.directory.path, 'sets.mjs');
+  const apply = `(event, { state }) => (state.put(event.partitionkey, event.data ? [1] : new Set()), [{ event, topic: null }])`;
+  writeFileSync(
+    path,
+    `export default { name: 'sets', apply: ({ hooks }) => hooks.operator.for('sets').tap(() => ({ create: () => ({ apply: ${apply} }) })) };`,
+  );
+  const app = await deploy([use(path), use('keep')], { threads: 1 });
+  await feed(app, [at(1, 'a', 1), at(2, 'b', 0), at(3, 'c', 1)]);
+  assert.equal(await valuesOf(app, 'p'), { a: 1, c: 1 });
+  assert.match((await app.deadLetters('p')).map(({ cause }) => cause.message).join(), 'the entry "b" of operator sets');
 });
 
 t('a deploy that adds keep computes its past, through the operators before it', async () => {

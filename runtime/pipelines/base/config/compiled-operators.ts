@@ -5,7 +5,7 @@ import type { Generator } from '../../../../core/hooks/steps.ts';
 import { type ConfigProblem, messageOf } from '../../../../core/kit/errors.ts';
 import { builtInUrl } from '../plugins/built-in.ts';
 import type { CheckedStep } from './checked-step.ts';
-import { mergedInputOf } from './merged-operators.ts';
+import { writtenTopicOf } from './merged-operators.ts';
 import type { PipelineConfig } from './pipeline-config.ts';
 
 type Listed = readonly CheckedStep<Operator>[];
@@ -18,7 +18,7 @@ export interface OperatorsPlace {
 }
 
 export function placeOfOperators({ name, topic, generator, to, handler }: PipelineConfig): OperatorsPlace {
-  return { pipeline: name, topic: mergedInputOf(generator) ?? topic, hasTaker: to !== null || handler !== null };
+  return { pipeline: name, topic: writtenTopicOf({ topic, generator }), hasTaker: to !== null || handler !== null };
 }
 
 /** A user's own operator may have the name of a built-in one. */

@@ -90,9 +90,9 @@ export function withMergedOperators<Whole extends Flow>(
   };
 }
 
-/** The topic that the user has written for the pipeline. Null unless its operators merge. */
-export function mergedInputOf(generator: StepConfig | null): string | null {
-  if (generator?.isOfOperators !== true) return null;
+/** The pipeline's topic as its entry names it, also if its operators merge. */
+export function writtenTopicOf({ topic, generator }: Pick<PipelineConfig, 'topic' | 'generator'>): string {
+  if (generator?.isOfOperators !== true) return topic;
   return String(fieldOf(fieldOf(fieldOf(generator.options, 'inputs'), '0'), 'topic'));
 }
 

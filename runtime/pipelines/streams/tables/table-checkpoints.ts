@@ -9,10 +9,15 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { type ChangedTable, countChanges, JoinedChanges } from '../../../../core/events/operators/joined-changes.ts';
+import {
+  type ChangedTable,
+  countChanges,
+  EntryText,
+  JoinedChanges,
+} from '../../../../core/events/operators/joined-changes.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
-import { survivesJson, unstorableIn } from '../../../../core/events/operators/state-values.ts';
+import { problemOfEntry } from '../../../../core/events/operators/state-values.ts';
 import { anchorOf, type StorePosition, TAIL_OFFSETS } from '../../../../core/events/state/store-trust.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
@@ -270,8 +275,7 @@ function tablesOf({ state: { partition }, entries }: RewritePage): readonly Chan
 function refuseChangedValues(tables: readonly ChangedTable[]): void {
   for (const { operator, changes } of tables)
     for (const { key, value } of changes) {
-      if (value === undefined || survivesJson(value)) continue;
-      const problem = unstorableIn(value, `the entry ${JSON.stringify(key)} of operator ${operator}`);
+      const problem = value instanceof EntryText ? value.problem : problemOfEntry(operator, key, value);
       if (problem === null) continue;
       const advice =
         'State has to be plain JSON: store a list for a Set, an object for a Map or an instance, and a number for a Date';

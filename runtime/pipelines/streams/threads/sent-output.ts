@@ -5,6 +5,7 @@ import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import { EntryText } from '../../../../core/events/operators/joined-changes.ts';
 import { KeptBatch } from '../../../../core/events/operators/kept-batch.ts';
 import type { TableChange } from '../../../../core/events/operators/state-table.ts';
+import { problemOfEntry } from '../../../../core/events/operators/state-values.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import type { KeptChange, KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import { OperatorError, type OperatorLink } from '../../../../core/hooks/operator-host.ts';
@@ -134,20 +135,25 @@ export interface SentChanges {
   readonly keys: readonly string[];
   readonly texts: readonly (string | undefined)[];
   readonly areNew: readonly boolean[];
+  /** Empty unless a user's operator may have stored them. */
+  readonly problems: readonly (string | null)[];
 }
 
-export function sendChanges(changes: readonly TableChange[]): SentChanges {
+/** @param checked  the name of their operator, if the commit has to refuse what is not plain JSON */
+export function sendChanges(changes: readonly TableChange[], checked: string | null): SentChanges {
+  const problems = checked === null ? [] : changes.map(({ key, value }) => problemOfEntry(checked, key, value));
   return {
+    problems,
     keys: changes.map(({ key }) => key),
-    texts: changes.map(({ value }) => JSON.stringify(value)),
+    texts: changes.map(({ value }, at) => (problems[at] ? 'null' : JSON.stringify(value))),
     areNew: changes.map(({ isNew }) => isNew === true),
   };
 }
 
-export function receiveChanges({ keys, texts, areNew }: SentChanges): readonly TableChange[] {
+export function receiveChanges({ keys, texts, areNew, problems }: SentChanges): readonly TableChange[] {
   return keys.map((key, at) => {
     const text = texts[at];
-    const value = text === undefined ? undefined : new EntryText(text);
+    const value = text === undefined ? undefined : new EntryText(text, problems[at]);
     return areNew[at] ? { key, value, isNew: true } : { key, value };
   });
 }

@@ -33,6 +33,11 @@ export class OwnTables implements TableCalls {
     return largeStateOf([...this.#copies.values()], { hasLog: true });
   }
 
+  /** See `sendChanges`. */
+  checkedNameOf(at: number): string | null {
+    return this.#options.guardsValues ? (this.#options.operators[at] ?? null) : null;
+  }
+
   copyOf(table: number): PartitionCopy {
     const copy = this.#copies.get(table);
     if (copy === undefined) throw new RangeError('its partition is being loaded again');

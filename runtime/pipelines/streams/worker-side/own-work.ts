@@ -128,7 +128,7 @@ export class OwnWork implements WorkCalls {
     return {
       result,
       output: sendOutput(output, kept),
-      changes: changes.map(sendChanges),
+      changes: changes.map((own, at) => sendChanges(own, tables.checkedNameOf(at))),
       page:
         pageFrom && output.states.size > 0
           ? unlessFailed(state, () => state.pageFrom(pageFrom, facts.recordsMax - count))
