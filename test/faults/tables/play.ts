@@ -43,7 +43,7 @@ const HISTORY_KEYS = ['a', 'b', 'c', 'd', 'ada', 'bob', 'eve', 'g0', 'g1'];
 
 const secondOf = (time: unknown): number => (Date.parse(String(time)) - msOf(0)) / 1000;
 
-function eventOf({ key, second, value, isUntimed }: Event): EventInit {
+export function eventOf({ key, second, value, isUntimed }: Event): EventInit {
   const time = isUntimed ? {} : { time: new Date(msOf(second)).toISOString() };
   return { type: 'some', partitionkey: key, ...time, ...(value && { data: value }) };
 }
@@ -69,7 +69,7 @@ function cellOf({ steps }: Table, stored: unknown, isMarked = false): Value | nu
   return JSON.parse(JSON.stringify(isSliding ? { ...marked, start: undefined, end: undefined } : marked));
 }
 
-async function cellsOf(app: App, table: Table): Promise<Cells> {
+export async function cellsOf(app: App, table: Table): Promise<Cells> {
   const [name, cells] = [`${NAME}/${table.name}`, new Map<string, Value>()];
   for await (const entry of app.states(name)) {
     const cell = cellOf(table, entry.state, 'partial' in entry && entry.partial === true);

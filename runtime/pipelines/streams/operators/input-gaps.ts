@@ -61,10 +61,11 @@ export class InputGaps {
     const { config, round, znodes, seams: time, signal } = this.#parts;
     const path = `/threadkeeper/pipelines/${config.storedName}/input-gaps`;
     const read = (at: string) => retry(() => znodes.read(at), { time, signal });
+    // In this order, because another process writes its note before it enters the stream in the catalog.
+    const hasRun = (await read(`${CATALOG_PATH}/${config.storedName}`)) !== null;
     const stored = jsonIn((await read(path))?.data ?? null) as Starts | null | undefined;
     const topics = isMergedDefinition(config) ? inputsOf(config) : [config.topic];
-    const isKnown =
-      stored == null ? (await read(`${CATALOG_PATH}/${config.storedName}`)) !== null : stored.round < round;
+    const isKnown = stored == null ? hasRun : stored.round < round;
     const noted = stored == null || isKnown ? { round, topics: [], gaps: [] } : stored;
     const added = topics.filter((topic) => !noted.topics.includes(topic));
     const isTold = isKnown || (!isMergedDefinition(config) && fieldOf(config.propagator.options, 'from') === 'end');
