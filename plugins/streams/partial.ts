@@ -64,3 +64,19 @@ function earliestInputMs({ kind, plan: { past } }: MarkingStep, { id, timeMs }: 
   if (kind !== 'window') return timeMs - past.reachMs;
   return (spanOfId(id)?.startMs ?? -Infinity) - (past.gapMs ?? 0);
 }
+
+/** The topics whose values reach a table. Null if they pass a step with state, which marks them itself. */
+export function plainTopicsOf({ parents }: Pick<EarlierStep, 'parents'>): readonly string[] | null {
+  const all = parents.map((step) => {
+    if (step.plan.hasState) return null;
+    return step.kind === 'from' ? [step.plan.topic ?? ''] : plainTopicsOf(step);
+  });
+  return all.includes(null) ? null : all.flatMap((topics) => topics ?? []);
+}
+
+/** A value of such a table, with the mark if an event that it has missed may have replaced it (E970). */
+export function markedIfReplaced(item: Item, topics: readonly string[], { limits, outdatedMs }: StepState): Item {
+  const isBefore = (untilMs = -Infinity): boolean => item.timeMs <= untilMs;
+  const mayBeReplaced = limits.missed?.some(({ topic, untilMs }) => topics.includes(topic) && isBefore(untilMs));
+  return mayBeReplaced || isBefore(outdatedMs) ? asPartial(item) : item;
+}

@@ -18,7 +18,7 @@ import {
 } from '../../../core/events/state/kept-values.ts';
 import { type Item, type LentValue, ownItem, withOwnValue, withValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
-import { isPartial } from '../partial.ts';
+import { isPartial, markedIfReplaced, plainTopicsOf } from '../partial.ts';
 import {
   type Drop,
   type LazyResult,
@@ -116,6 +116,7 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
   const { name, context, discarded } = setup;
   const failsAsBytes = bytesGuard(setup);
   const place = `${context.pipeline}/${name}`;
+  const plainTopics = plainTopicsOf(setup);
   // Every output needs an event. For a kept value, nothing reads it.
   const { cause: event } = ownItem(context, 'kept', { value: null, key: '', timeMs: 0, id: name });
   const expire = (node: StepNode, { key, atMs, rankMs }: Expiry, change?: HistoryChange): void => {
@@ -130,8 +131,10 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     const { lent } = item;
     if (lent !== undefined) return node.leave({ event, topic: null, kept: keptDraft(table, item, lent, place) });
     const value = storable(item.value, 'the value');
-    earlier?.add(withValue(item, value), node.state);
-    const kept = new KeptItem(table, item, value, place, history?.add(item.key, spanOf(item), node));
+    const mayLack = plainTopics !== null && (node.state.limits.missed ?? node.state.outdatedMs) !== undefined;
+    const own = mayLack ? markedIfReplaced(item, plainTopics, node.state) : item;
+    earlier?.add(withValue(own, value), node.state);
+    const kept = new KeptItem(table, own, value, place, history?.add(item.key, spanOf(item), node));
     node.leave({ event, topic: null, kept });
   };
   const drop = ({ item, fromMs }: Drop, node: StepNode): void => {

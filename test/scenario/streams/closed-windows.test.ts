@@ -74,7 +74,11 @@ const DEPLOYS: Readonly<Record<string, readonly [before: Variant, after: Variant
   'an added aggregate makes the new result partial': [{ rules: SUM }, { waits: true }, ['0: 290 1 partial', 0]],
   'so does one with another by': [{}, { ...COUNTED, waits: true }, ['0: 290 1 partial', 0]],
   'a window that has closed while it wrote to a topic is gone': [{ to: 'out' }, {}, GONE],
-  'so is one that has closed under another name': [{ options: { name: 'a' } }, { options: { name: 'b' } }, GONE],
+  'so is one that has closed under another name': [
+    { options: { name: 'a' } },
+    { options: { name: 'b' }, waits: true },
+    GONE,
+  ],
   'a window of another size does not begin with a late value': [{}, { ...RESIZED, waits: true }, GONE],
   'the backfill of that deploy counts it': [{}, RESIZED, ['0: 290 21', 0]],
 };
@@ -102,13 +106,13 @@ t('a renamed window takes late values again after a backfill', async () => {
 
 t('a longer history does not begin a forgotten window again', async () => {
   await feed(
-    await site.deploy(defined({ historyMs: 10_000 }), ONE),
+    await site.deploy(defined({ historyMs: 10_000, waits: true }), ONE),
     at(5, 'a', 1),
     at(15, 'a', 2),
     at(90, 'b', 1),
     at(105, 'b', 1),
   );
-  const app = await feed(await site.deploy(defined(), ONE), at(6, 'a', 4), at(16, 'a', 8));
+  const app = await feed(await site.deploy(defined({ waits: true }), ONE), at(6, 'a', 4), at(16, 'a', 8));
   assert.equal(await seen(app), ['10: 10 2', 1]);
 });
 
