@@ -12,7 +12,7 @@ const t = suite('proven tables');
 t(
   'each value equals its query or is partial, and is partial only if events are gone or its backfill waits',
   async () => {
-    const seeds = seedsToPlay(20);
+    const seeds = seedsToPlay(25);
     const [excused, failures]: [string[], string[]] = [[], []];
     let rightValues = 0;
     for (const seed of seeds) {

@@ -10,7 +10,7 @@ import { ALL_SHAPES, drawChange, drawTable } from './draw-tables.ts';
 import { Fault } from './judge.ts';
 import { cellsOf, eventOf, type Stage } from './play.ts';
 import { query } from './query.ts';
-import { type Event, isFixed, type Move, msOf, type Step, type Story, type Table, type Topic } from './story.ts';
+import { type Event, isFixed, type Move, msOf, reads, type Step, type Story, type Table, type Topic } from './story.ts';
 
 export const REWIRING_EXCUSES = [
   'partial: events gone',
@@ -63,10 +63,10 @@ function rewired(chance: Prng, table: Table, name: string): Table {
   }
 }
 
-/** Each key gets two hits, because a gap of one offset counts as the marker of a transaction. */
+/** Each key gets three hits. A pause may still let one in, and a gap of one offset counts as the marker of a transaction. */
 function eventsBefore(chance: Prng, second: number): readonly Event[] {
-  const rows = KEYS.filter(() => chance.chance(0.6));
-  const places = [...KEYS, ...KEYS].map((key) => ['hits', key] as const);
+  const rows = Array(3).fill(chance.pick(KEYS));
+  const places = [...KEYS, ...KEYS, ...KEYS].map((key) => ['hits', key] as const);
   const all: (readonly [Topic, string])[] = [];
   for (const place of [...places, ...rows.map((key) => ['rows', key] as const)])
     all.splice(chance.below(all.length + 1), 0, place);
@@ -83,7 +83,7 @@ export function drawRewiring(seed: number): Story {
   const first = drawTable(chance, 't', ALL_SHAPES);
   let [table, second] = [first, 0];
   const moves = Array.from({ length: 5 }, (_, at): Move => {
-    second += chance.pick([10, 17, 30]);
+    second += chance.pick([13, 17, 30]);
     const move = { second, events: eventsBefore(chance, second), isBacklog: hasRetention && chance.chance(0.3) };
     if (move.isBacklog) second += 2 * (RETENTION_MS / 1000);
     if (at === 4 || !chance.chance(hasRetention ? 0.3 : 0.6)) return move;
@@ -101,7 +101,7 @@ class Rewiring {
   readonly #stage: Stage;
   readonly #events: Event[] = [];
   #table: Table;
-  /** Whether it has needed events that retention may have removed. */
+  /** Whether it has needed events that retention may have removed, or has had those of a topic that it no longer reads. */
   #lacksEvents = false;
 
   constructor(story: Story, stage: Stage) {
@@ -124,8 +124,10 @@ class Rewiring {
     }
     await this.#check(second);
     if (action?.type !== 'deploy') return;
-    this.#table = action.tables[0] as Table;
-    this.#lacksEvents ||= this.#story.retentionMs !== null;
+    const [before, table] = [this.#table, action.tables[0] as Table];
+    const dropsInput = (['hits', 'rows'] as const).some((topic) => reads(before, topic) && !reads(table, topic));
+    this.#table = table;
+    this.#lacksEvents ||= this.#story.retentionMs !== null || dropsInput;
     await stage.deploy(action.tables);
     await this.#check(second);
   }
