@@ -37,4 +37,16 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     change: 'An amended result has the attribute `revision`',
     oracle: [{ where: () => true, fields: ['revision'] }],
   },
+  {
+    change: 'only if a closed session may lack it',
+    oracle: [
+      {
+        where: ({ tables, steps }, { kind }) =>
+          ['dead letter', 'count', 'step count'].includes(kind) &&
+          tables.length > 0 &&
+          steps.some(({ calls }) => calls.some(([name, kind]) => name === 'window' && 'session' in Object(kind))),
+        fields: 'all',
+      },
+    ],
+  },
 ];
