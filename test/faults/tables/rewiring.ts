@@ -142,9 +142,12 @@ class Rewiring {
     const reason = this.#lacksEvents ? 'events gone' : isWaiting ? 'backfill waits' : null;
     for (const place of new Set([...found.keys(), ...wanted.keys()])) {
       const [own, right] = [found.get(place), wanted.get(place)];
+      // If its latest window is missing, a key shows an earlier one.
+      const isMissing = () =>
+        own === undefined || wanted.values().some((one) => 'end' in own && isDeepStrictEqual(own, one));
       if (isDeepStrictEqual(own, right)) this.rightValues += 1;
-      else if (reason !== null && (own === undefined || own.partial === true))
-        this.excuses.add(`${own === undefined ? 'missing' : 'partial'}: ${reason}`);
+      else if (reason !== null && (isMissing() || own?.partial === true))
+        this.excuses.add(`${isMissing() ? 'missing' : 'partial'}: ${reason}`);
       else
         throw new Fault(
           'a value is wrong',
