@@ -1,7 +1,6 @@
 /** Milliseconds since 1970 as text, `2024-05-01T10:00:00.000Z`, like `Date.toISOString`: the core has no `Date`. */
 
 const DAY_MS = 86_400_000;
-const ZERO = 0x30;
 /** From the first of March of the year 0 to 1970. */
 const DAYS_BEFORE_1970 = 719_468;
 const DAYS_OF_400_YEARS = 146_097;
@@ -18,12 +17,16 @@ export function isoTime(timeMs: number): string {
   return last.text;
 }
 
-/** A zero stands for any digit. */
-const USUAL_FORM = Uint8Array.from('0000-00-00T00:00:00.000Z', (char) => char.charCodeAt(0));
-const USUAL_LENGTH = USUAL_FORM.length;
-const DATE_LENGTH = '0000-00-00'.length;
+const USUAL_LENGTH = '2024-05-01T10:00:00.000Z'.length;
+const DATE_LENGTH = '2024-05-01T'.length;
+const USUAL_DATE = /^\d{4}-\d{2}-\d{2}T$/;
+const [ZERO, COLON, DOT, UPPER_Z] = [0x30, 0x3a, 0x2e, 0x5a];
+/** What each byte is worth as a digit. Any other is worth more than two digits can be. */
+const ONES = Uint16Array.from({ length: 256 }, (_, byte) => (byte >= ZERO && byte <= ZERO + 9 ? byte - ZERO : 100));
+const TENS = ONES.map((worth) => 10 * worth);
 const spelled = new Uint8Array(USUAL_LENGTH);
-let lastDay = { date: -1, startMs: Number.NaN };
+/** The date that was read last. Its start is NaN if it is not valid. */
+const lastDay = { bytes: new Uint8Array(DATE_LENGTH), startMs: Number.NaN };
 /** Events that were published together have the same time. */
 let lastUnusual = { text: '', timeMs: Number.NaN };
 
@@ -49,26 +52,24 @@ function parseUnusual(text: string): number {
 /** Reads a time from bytes. NaN unless they have the form of `isoTime`, and `Date.parse` accepts them. */
 export function usualTimeMsAt(bytes: Uint8Array, from: number, to: number): number {
   if (to - from !== USUAL_LENGTH) return Number.NaN;
-  // Their digits as numbers, such as 20240501 and 100000000.
-  let date = 0;
-  let clock = 0;
-  for (let at = 0; at < USUAL_LENGTH; at += 1) {
-    const expected = USUAL_FORM[at] as number;
-    const digit = (bytes[from + at] as number) - expected;
-    if (expected !== ZERO) {
-      if (digit !== 0) return Number.NaN;
-    } else if (!(digit >= 0 && digit <= 9)) return Number.NaN;
-    else if (at < DATE_LENGTH) date = date * 10 + digit;
-    else clock = clock * 10 + digit;
-  }
-  const hours = Math.trunc(clock / 10_000_000);
-  const minutes = Math.trunc(clock / 100_000) % 100;
-  const ofMinuteMs = clock % 100_000;
-  if (hours > 23 || minutes > 59 || ofMinuteMs >= 60_000) return Number.NaN;
-  const ofDayMs = (hours * 60 + minutes) * 60_000 + ofMinuteMs;
-  if (date !== lastDay.date)
-    lastDay = { date, startMs: Date.parse(String.fromCharCode(...bytes.subarray(from, to))) - ofDayMs };
-  return lastDay.startMs + ofDayMs;
+  for (let at = 0; at < DATE_LENGTH; at += 1) if (bytes[from + at] !== lastDay.bytes[at]) readDay(bytes, from);
+  // This runs for each record of a backlog. A loop over the digits would take twice as long.
+  const at = from + DATE_LENGTH;
+  if (bytes[at + 2] !== COLON || bytes[at + 5] !== COLON || bytes[at + 8] !== DOT || bytes[at + 12] !== UPPER_Z)
+    return Number.NaN;
+  const hours = (TENS[bytes[at] as number] as number) + (ONES[bytes[at + 1] as number] as number);
+  const minutes = (TENS[bytes[at + 3] as number] as number) + (ONES[bytes[at + 4] as number] as number);
+  const seconds = (TENS[bytes[at + 6] as number] as number) + (ONES[bytes[at + 7] as number] as number);
+  const hundredths = (TENS[bytes[at + 9] as number] as number) + (ONES[bytes[at + 10] as number] as number);
+  const ms = ONES[bytes[at + 11] as number] as number;
+  if (hours > 23 || minutes > 59 || seconds > 59 || hundredths > 99 || ms > 9) return Number.NaN;
+  return lastDay.startMs + ((hours * 60 + minutes) * 60 + seconds) * 1000 + hundredths * 10 + ms;
+}
+
+function readDay(bytes: Uint8Array, from: number): void {
+  lastDay.bytes.set(bytes.subarray(from, from + DATE_LENGTH));
+  const date = String.fromCharCode(...lastDay.bytes);
+  lastDay.startMs = USUAL_DATE.test(date) ? Date.parse(`${date}00:00:00.000Z`) : Number.NaN;
 }
 
 /** The times of a stream differ, but most share their second with the one before. */
