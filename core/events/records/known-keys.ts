@@ -16,7 +16,9 @@ export class KnownKeys {
     for (let at = from; at < to; at += 1) hash = (Math.imul(hash, 31) + (bytes[at] as number)) | 0;
     const slot = (Math.imul(hash, 0x9e3779b1) >>> 16) % SLOTS;
     const known = this.#keys[slot] as string;
-    if (isSpelled(known, bytes, from, to)) return known;
+    let isKnown = known.length === to - from;
+    for (let at = from; isKnown && at < to; at += 1) isKnown = known.charCodeAt(at - from) === bytes[at];
+    if (isKnown) return known;
     const key = bytes.toString('latin1', from, to);
     this.#keys[slot] = key;
     return key;
@@ -34,9 +36,3 @@ export class KnownKeys {
 
 /** Those of the ranges that this thread has opened. Only operators get ranges, and they meet the same keys again and again. */
 export const RANGE_KEYS = new KnownKeys();
-
-function isSpelled(text: string, bytes: Buffer, from: number, to: number): boolean {
-  if (text.length !== to - from) return false;
-  for (let at = from; at < to; at += 1) if (text.charCodeAt(at - from) !== bytes[at]) return false;
-  return true;
-}

@@ -110,12 +110,13 @@ export class WaitingResults {
   };
 
   /**
+   * @param failures  the call's outputs, or none if no result has failed
    * @param hasMoreDue  whether the call has left some of what is due
    * @returns null if the call counts. Otherwise undo it: the failure makes the executor wait without using an attempt
    */
-  after(outputs: readonly CompleteOutput[], { partition }: PartitionState, hasMoreDue: boolean): Failure | null {
+  after(failures: readonly CompleteOutput[], { partition }: PartitionState, hasMoreDue: boolean): Failure | null {
     const by = this.#by;
-    const failure = unavailableIn(outputs);
+    const failure = failures.length === 0 ? null : unavailableIn(failures);
     const waits = this.#waits[by];
     if (failure === null) {
       if (waits.size > 0) waits.delete(partition);
