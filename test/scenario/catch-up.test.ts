@@ -136,6 +136,60 @@ t("advanceTime waits for a stream's postponed call, whose event would be late", 
   assert.equal([topology.events('counts').length, topology.deadLetters().length], [1, 0]);
 });
 
+/** These waits never end, so `catchUp` would time out. */
+for (const ms of [200, 24 * HOUR_MS]) {
+  const call = async (_: unknown, { key }: { readonly key: unknown }) => {
+    if (key === 'early') throw postponed(ms);
+    return String(key);
+  };
+  const open = async (options: unknown) => {
+    const topology = await testTopology({ realWaitMs: 0, ...unchecked<object>(options) });
+    cleanups.push(() => topology.close());
+    return topology;
+  };
+  const at = (key: string, hours: number) => order(key, { time: new Date(Date.UTC(2020, 0, 1, hours)).toISOString() });
+  const WITHIN = { timeoutMs: 60_000 };
+
+  t(
+    `after operators, it waits through retries, and leaves out a wait of ${ms} ms and the batches behind it`,
+    async () => {
+      let failures = 3;
+      const errorOf = (key: string) => (key === 'early' ? postponed(ms) : failures-- > 0 && new Error('down'));
+      const { handled, pipelines } = totals(errorOf);
+      const topology = await open({ pipelines: pipelines.map((one) => ({ ...one, operators: [{ use: 'dedupe' }] })) });
+      await topology.publish('totals', [order('ada'), ...Array.from({ length: 3000 }, () => order('early'))]);
+      await topology.catchUp('totals', WITHIN);
+      assert.equal(handled, ['ada']);
+    },
+  );
+
+  t(`in a merge, it leaves out a wait of ${ms} ms, and the events that the merge has left`, async () => {
+    const passed: string[] = [];
+    const stream = definePipeline('totals', (from) => {
+      from('a')
+        .mapAsync(call, { concurrency: 1 })
+        .merge(from('b').mapAsync(call))
+        .tap((key) => void passed.push(key))
+        .to('out');
+    });
+    const topology = await open({ handlers: [stream] });
+    await topology.publish('b', at('ada', 0));
+    await topology.publish('a', Array(20_000).fill(at('early', 1)));
+    await topology.catchUp('totals', WITHIN);
+    assert.equal(passed, ['ada']);
+  });
+
+  t(`it leaves out what a merge holds back for a feeder with a wait of ${ms} ms`, async () => {
+    const feeder = definePipeline('feeder', (from) => void from('in').mapAsync(call).to('a'));
+    const stream = definePipeline('totals', (from) => void from('a').merge(from('b')).to('out'));
+    const topology = await open({ handlers: [feeder, stream] });
+    await topology.publish('in', at('early', 1));
+    await topology.publish('b', at('ada', 2));
+    await topology.catchUp('totals', WITHIN);
+    assert.equal(topology.events('out'), []);
+  });
+}
+
 for (const priorities of [false, true])
   t(`after a restart, it still tells a stored retry from a stored wait (priorities: ${priorities})`, async () => {
     const folder = makeTemporaryDirectory('catch-up');

@@ -22,4 +22,6 @@ export interface Progress {
   readonly blocked: readonly number[];
   /** Those of a stream in which all that is left waits behind a call with `usesAttempt: false`. */
   readonly postponed?: readonly number[];
+  /** Whether such a wait keeps an offset before the ends from being committed, so that a merge cannot pass it either. */
+  readonly holdsMerges?: boolean;
 }

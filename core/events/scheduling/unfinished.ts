@@ -162,6 +162,12 @@ export class UnfinishedEvents {
     return found;
   }
 
+  /** Whether there are events, and each has asked to wait or is behind one that has. Visits every queue. */
+  get areAllPostponed(): boolean {
+    const firsts = this.#queues.all().flatMap(({ first }) => first ?? []);
+    return firsts.length > 0 && firsts.every(isPutOff);
+  }
+
   /** Whether an event of the partition is running, or waits for anything but its turn. Visits every queue. */
   hasBegunIn(partition: number): boolean {
     for (let queue = this.#queues.newest; queue !== null; queue = queue.older)

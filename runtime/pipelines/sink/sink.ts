@@ -95,7 +95,13 @@ export class Sink implements IntakeReader {
     return this.#options.runner.states?.heldBecause ?? this.intake.subscription.heldBecause();
   }
 
+  /** See `HandlerRunner.isPostponed`. The batches before that one are committed. */
+  get isPostponed(): boolean {
+    return this.#options.runner.isPostponed === true && this.parts.committer.isIdle;
+  }
+
   get postponedPartitions(): readonly number[] {
+    if (this.isPostponed) return this.intake.partitions;
     return this.#options.runner.calls?.postponedPartitions ?? [];
   }
 

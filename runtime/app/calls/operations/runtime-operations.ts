@@ -218,8 +218,7 @@ export abstract class Operations {
    * through retries, and for the backfill of an added table. A handler must not await it for its own pipeline.
    *
    * It does not wait for tasks, nor for an event that its sender has delayed. Nor does it wait for an event that its handler or
-   * `mapAsync` has postponed with `usesAttempt: false`, or for those behind it. It still waits for one if that holds up a batch of a
-   * handler after operators, a merge of inputs, or windows that wait for another pipeline.
+   * `mapAsync` has postponed with `usesAttempt: false`, or for those behind it.
    * @returns the offset at which each partition ended
    * @throws RangeError for an unknown pipeline, and if an event waits for a person: it is parked, or the pipeline is paused or blocked
    * @throws a TimeoutError after `timeoutMs`; the reason of `signal`

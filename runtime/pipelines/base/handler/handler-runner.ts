@@ -46,6 +46,8 @@ export interface HandlerRunner {
   readonly main?: MainServices;
   /** Only operators have it. */
   readonly states?: RunnerStates;
+  /** Whether all that is left of the batch of a handler after operators has asked to wait. Nothing else runs meanwhile. */
+  readonly isPostponed?: boolean;
   /** Only a definition with `mapAsync` has them. */
   readonly calls?: RunnerCalls | null;
   /** Only if the handler declares tasks. */
@@ -145,7 +147,7 @@ export interface HoldView {
   onDue: () => void;
   storedTimesIn(partition: number): StoredTimes;
   heldTimes(): readonly HeldTime[];
-  untilReleased(): Promise<void>;
+  untilReleased(leavesOut?: 'postponed'): Promise<void>;
 }
 
 export interface CallWatcher {

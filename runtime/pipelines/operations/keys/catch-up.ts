@@ -19,6 +19,10 @@ import type { Sink } from '../../sink/sink.ts';
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 /** Another process waits a little longer for a reply, and then asks again. */
 const RELEASE_MS = 2000;
+/** Most merges are done sooner, and are not worth asking other processes what holds them up. */
+const ASK_AFTER_MS = 100;
+/** For a stream that merges: whatever the merge has handed to its steps. */
+const ALL_MERGED = { 0: Number.MAX_SAFE_INTEGER };
 const OWN_PROGRESS = { settled: settledProgress, finished: finishedProgress } satisfies Record<Reach, unknown>;
 
 /** An offset for each partition. */
@@ -29,7 +33,7 @@ const NO_PROGRESS: Progress = { reached: [], blocked: [] };
 export interface CatchUpOptions {
   /** Default `finished`. */
   readonly reach?: Reach;
-  /** Also waits for a stream's postponed calls. Set it before you move a stream's time, or their events would be late. */
+  /** Also waits for the postponed calls of a stream, or of a handler after operators. Set it before you move a stream's time, or their events would be late. */
   readonly awaitsCalls?: boolean;
   /** What `progressOf` returns in the other processes. */
   readonly others?: ((request: ProgressRequest) => Promise<readonly Progress[]>) | undefined;
@@ -46,7 +50,7 @@ export async function catchUp(running: RunningPipelines, pipeline: string, optio
     await running.services.seams.clock.wait(LOOKS.maxDelayMs, running.ended.signal);
   }
   if (running.mergeOf(pipeline) !== null) {
-    await untilMerged(running, pipeline, signal);
+    await untilMerged(running, pipeline, options);
     const { intake, topic } = running.named(pipeline);
     if (intake === null) return Object.fromEntries(await topic.propagator.writtenEnds());
   }
@@ -55,7 +59,7 @@ export async function catchUp(running: RunningPipelines, pipeline: string, optio
     ? Object.fromEntries(await propagator.writtenEnds())
     : await ownOffsets(running, pipeline, 'end');
   await untilHandled(running, pipeline, ends, options);
-  await raceAbort(untilReleased(running, pipeline, signal), signal);
+  await raceAbort(untilReleased(running, pipeline, options), signal);
   return ends;
 }
 
@@ -134,11 +138,12 @@ function checkNotHeld(running: RunningPipelines, pipeline: string): void {
 /** For the `catchUp` of another process. A partition counts only once the windows have closed that nothing holds. */
 export async function progressOf(running: RunningPipelines, request: ProgressRequest): Promise<Progress> {
   const { pipeline, reach, ends } = request;
-  const progress = await OWN_PROGRESS[reach](running, pipeline, ends);
+  const own = await OWN_PROGRESS[reach](running, pipeline, ends);
+  const progress = (await awaitsPostponed(running, pipeline, {})) ? { ...own, holdsMerges: true } : own;
   if (running.named(pipeline).stages.sink?.sink.clocks == null || progress.blocked.length > 0) return progress;
   return await withAnySignal([running.ended.signal], async (signal, end) => {
     const late = running.services.seams.clock.wait(RELEASE_MS, signal).then(() => NO_PROGRESS);
-    const released = untilReleased(running, pipeline, signal).then(() => progress);
+    const released = untilReleased(running, pipeline, { signal }).then(() => progress);
     return await Promise.race([released, late]).finally(() => end(null));
   });
 }
@@ -173,8 +178,11 @@ async function finishedProgress(running: RunningPipelines, pipeline: string, end
   const excused = new Set(postponed.map((event) => queueOf(event).key));
   const ownEnds = endsOf(reached, ends);
   if (!(await hasBacklog(intake, ownEnds, excused))) {
-    const sink = running.named(pipeline).stages.sink?.sink;
-    return { reached, blocked: [...blocked], postponed: sink?.postponedPartitions ?? [] };
+    const behind = running.named(pipeline).stages.sink?.sink.postponedPartitions ?? [];
+    const holdsMerges =
+      behind.some((one) => !settled.includes(one)) ||
+      postponed.some(({ hasCredit, partition, delivery }) => hasCredit && delivery.offset < (ends[partition] ?? 0));
+    return { reached, blocked: [...blocked], postponed: behind, holdsMerges };
   }
   // Behind a parked timer, a key's events may all be in the index.
   const freeEnds = endsOf(
@@ -195,17 +203,25 @@ function endsOf(partitions: readonly number[], ends: Offsets): Offsets {
 }
 
 /** It also waits for the due results that wait for their target, unless a pause keeps them from it. */
-async function untilReleased(running: RunningPipelines, pipeline: string, signal?: AbortSignal): Promise<void> {
+async function untilReleased(
+  running: RunningPipelines,
+  pipeline: string,
+  { awaitsCalls, signal }: CatchUpOptions,
+): Promise<void> {
   for (let looks = 1; ; looks += 1) {
     const sink = running.named(pipeline).stages.sink?.sink;
-    await sink?.clocks?.untilReleased();
+    await sink?.clocks?.untilReleased(awaitsCalls ? undefined : 'postponed');
     if (!sink?.hasWaitingResults || !sink.clocks?.isOverdue || running.named(pipeline).state === 'paused') return;
     signal?.throwIfAborted();
     await running.services.seams.clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
   }
 }
 
-async function untilMerged(running: RunningPipelines, pipeline: string, signal?: AbortSignal): Promise<void> {
+async function untilMerged(running: RunningPipelines, pipeline: string, options: CatchUpOptions): Promise<void> {
+  const { signal, awaitsCalls = false } = options;
+  const { clock } = running.services.seams;
+  const askFromMs = awaitsCalls ? Infinity : clock.elapsedMs() + ASK_AFTER_MS;
+  const isExcused = async () => clock.elapsedMs() >= askFromMs && (await isMergePostponed(running, pipeline, options));
   const merge = running.mergeOf(pipeline);
   if (merge === null) return;
   const onWait = (): void => {
@@ -217,9 +233,48 @@ async function untilMerged(running: RunningPipelines, pipeline: string, signal?:
     if (state === 'paused' || state === 'drained')
       throw new RangeError(`pipeline ${pipeline} is ${state}, and has events left: resume it first`);
   };
-  await running.services.merges().untilMerged(merge, { onWait, signal: running.ended.signal });
+  await running.services.merges().untilMerged(merge, { onWait, signal: running.ended.signal }, isExcused);
   // A reload ends that wait.
-  if (running.mergeOf(pipeline) !== merge) await untilMerged(running, pipeline, signal);
+  if (running.mergeOf(pipeline) !== merge) await untilMerged(running, pipeline, options);
+}
+
+/** Whether the events that a merge has left wait behind a postponed one: in its own steps, or in the pipelines that feed it. */
+async function isMergePostponed(
+  running: RunningPipelines,
+  pipeline: string,
+  options: CatchUpOptions,
+): Promise<boolean> {
+  const feedsSteps = !running.named(pipeline).topic.isStored;
+  if (feedsSteps && (await holdsMerges(running, { pipeline, ends: ALL_MERGED }, options))) return true;
+  return await awaitsPostponed(running, pipeline, options);
+}
+
+/** Whether the pipeline's merge runs in this process, and waits only for feeders that have postponed an event. */
+async function awaitsPostponed(running: RunningPipelines, pipeline: string, options: CatchUpOptions): Promise<boolean> {
+  const awaited =
+    running.mergeOf(pipeline) === null ? [] : running.services.merges().awaitedBy(running.named(pipeline));
+  for (const { feeder, extents } of awaited) {
+    const { name } = feeder.pipeline;
+    const ends = Object.fromEntries(extents[0]?.ends.entries() ?? []);
+    // Another pool may run it.
+    if (!running.byName.has(name)) return false;
+    const isHeld =
+      feeder.kind === 'merge'
+        ? isMergePostponed(running, name, options)
+        : holdsMerges(running, { pipeline: name, ends }, options);
+    if (!(await isHeld)) return false;
+  }
+  return awaited.length > 0;
+}
+
+async function holdsMerges(
+  running: RunningPipelines,
+  { pipeline, ends }: Omit<ProgressRequest, 'reach'>,
+  { others }: CatchUpOptions,
+): Promise<boolean> {
+  if (running.named(pipeline).intake === null) return false;
+  if ((await finishedProgress(running, pipeline, ends)).holdsMerges) return true;
+  return ((await others?.({ pipeline, reach: 'finished', ends })) ?? []).some((one) => one.holdsMerges);
 }
 
 /** The offsets of the partitions that this process owns. */

@@ -45,6 +45,20 @@ interface Wait extends FeederWait {
   readonly idleMs: number;
   /** The earliest time that a pipeline's events can get on their way to the input. Absent: any. */
   readonly restampedMs?: (pipeline: string) => Promise<number>;
+  /** Gets the feeder that it has been waiting for, and null once that has passed. */
+  readonly onAwaited?: (awaited: AwaitedFeeder | null) => void;
+}
+
+/** A reader or a merge that has not finished what its inputs had at these extents. */
+export interface AwaitedFeeder {
+  readonly feeder: PoolFeeder;
+  readonly extents: Extents;
+}
+
+interface MergeWaits {
+  isWaiting: boolean;
+  /** For each input that is being cleared. Null: it waits for something else, or only briefly so far. */
+  readonly byInput: Map<string, AwaitedFeeder | null>;
 }
 
 interface RunOptions {
@@ -65,9 +79,10 @@ interface ErasedEvents {
 export class Merges {
   readonly #host: FeedersHost;
   readonly #feeders: Feeders;
-  /** Each with the name of its pipeline. */
   /** By stored name: what handlers had emitted to in earlier runs. */
   readonly #seenAtStart = new Map<string, readonly SeenOutput[]>();
+  readonly #waits = new WeakMap<MergeRun, MergeWaits>();
+  /** Each with the name of its pipeline. */
   readonly #runs = new Map<MergeRun, string>();
   /** By the source that runs it. A run that has failed stays until the next one, because its inputs still wait. */
   readonly #latest = new WeakMap<object, MergeRun>();
@@ -102,18 +117,28 @@ export class Merges {
     let { seen } = mergePositionIn(request.checkpoint);
     this.#seenAtStart.set(config.storedName, seen);
     const ended = new AbortController();
+    const waits: MergeWaits = { isWaiting: false, byInput: new Map() };
     const run: MergeRun = new MergeRun(request, {
       group: isMergedDefinition(config) ? config.storedName : null,
       topics: this.#host.services.topics,
       seams,
       pace: new MergePace(Math.min(USUAL_EVENTS, topic.batchMax, eventsMax), eventsMax),
-      untilFed: (input, wait) =>
-        this.#untilFed(config, seen, input, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
+      untilFed: (input, wait) => {
+        const onAwaited = (awaited: AwaitedFeeder | null): void => void waits.byInput.set(input, awaited);
+        const idleMs = request.idleMs ?? this.#idleMsOf(config);
+        onAwaited(null);
+        return this.#untilFed(config, seen, input, { ...wait, idleMs, onAwaited }).finally(() =>
+          waits.byInput.delete(input),
+        );
+      },
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
       isErased: (event) => this.#erased !== null && isAmong(this.#erased, event),
       isSuspended: () => this.#isSuspended || taker?.isFull === true || !this.#mayRun(run, name),
-      onWait: (cause) => this.#feeders.waits.note(name, 'merge', cause),
+      onWait: (cause) => {
+        waits.isWaiting = cause !== null;
+        this.#feeders.waits.note(name, 'merge', cause);
+      },
       onOverdue: this.#overdueListener(config, ended.signal),
       onStored: this.#progress.wake,
       onLag: (lag) => this.#tellReaders(config, lag),
@@ -122,6 +147,7 @@ export class Merges {
     pipeline?.onResume.add(run.wakeups.wake);
     if (taker !== undefined) taker.onRoom = run.wakeups.wake;
     this.#runs.set(run, name);
+    this.#waits.set(run, waits);
     if (pipeline?.stages.source) this.#latest.set(pipeline.stages.source, run);
     pipeline?.stages.source?.source.progress.follow(run);
     try {
@@ -167,6 +193,14 @@ export class Merges {
     return source === null || source.supervisor.isStopped ? null : (this.#latest.get(source) ?? null);
   }
 
+  /** The feeders that the pipeline's merge waits for in this process. Empty if it moves on, or also waits for something else. */
+  awaitedBy(pipeline: HostedPipeline): readonly AwaitedFeeder[] {
+    const run = this.runOf(pipeline);
+    const waits = run === null ? undefined : this.#waits.get(run);
+    const awaited = waits?.isWaiting ? [...waits.byInput.values()] : [];
+    return awaited.every((one) => one !== null) ? awaited : [];
+  }
+
   /** While an erase deletes state: `keyBy` may give any event an erased key, and no gate would stop it. Resolves once they rest. */
   async suspend(): Promise<void> {
     this.#isSuspended = true;
@@ -189,9 +223,14 @@ export class Merges {
   }
 
   /** Resolves once the pipeline has merged what its inputs have now. Rejects with what `onWait` throws. */
-  async untilMerged(config: PipelineConfig, wait: Omit<FeederWait, 'timeMs'>): Promise<void> {
+  async untilMerged(
+    config: PipelineConfig,
+    wait: Omit<FeederWait, 'timeMs'>,
+    isExcused?: () => Promise<boolean>,
+  ): Promise<void> {
     const merge: PoolFeeder = { pipeline: config, kind: 'merge', reads: inputsOf(config), writes: [config.topic] };
-    const isGone = async () => !this.#host.checked.pipelines.some((one) => one.config === config);
+    const isGone = async () =>
+      !this.#host.checked.pipelines.some((one) => one.config === config) || (await isExcused?.()) === true;
     await this.#untilPassed(merge, isGone, { ...wait, timeMs: Infinity, idleMs: Infinity });
   }
 
@@ -245,6 +284,7 @@ export class Merges {
       // A reload may have changed the feeders.
       const isGone = async () => checked !== this.#host.checked || !(await this.#exists(feeder));
       beforeMs = Math.min(beforeMs, await this.#untilPassed(feeder, isGone, { ...wait, restampedMs }));
+      wait.onAwaited?.(null);
     }
     await services.topics.get(topic)?.untilPublished();
     return checked === this.#host.checked ? beforeMs : await this.#untilFed(merge, seen, topic, wait);
@@ -283,6 +323,8 @@ export class Merges {
   async #untilPassed(feeder: PoolFeeder, isGone: () => Promise<boolean>, wait: Wait): Promise<number> {
     const { kind, pipeline } = feeder;
     const probe = new Probe(this.#host, this.#feeders, wait.signal);
+    const { clock } = this.#host.services.seams;
+    const longFromMs = clock.elapsedMs() + ASK_TIMES_AFTER_MS;
     let extents: Extents | null = null;
     return await this.#until(async () => {
       if (await isGone()) return PASSED;
@@ -294,8 +336,11 @@ export class Merges {
       if (kind === 'reader') this.#host.byName.get(pipeline.name)?.stages.sink?.sink.watchOnce(this.#progress.wake);
       const verdict = judgeFeeder(await probe.factsOf(feeder, extents));
       if (verdict.type !== 'waits') return verdict;
+      const isLong = clock.elapsedMs() >= longFromMs;
       const beforeMs = (await wait.restampedMs?.(pipeline.name)) ?? -Infinity;
-      return beforeMs > wait.timeMs ? { type: 'passed', beforeMs } : verdict;
+      if (beforeMs > wait.timeMs) return { type: 'passed', beforeMs };
+      if (isLong && extents !== null) wait.onAwaited?.({ feeder, extents });
+      return verdict;
     }, wait);
   }
 

@@ -104,6 +104,11 @@ export class HandlerStage {
     return { ...this.#options.runner.load, inner };
   }
 
+  /** Whether all that is left of the batch has asked to wait with `usesAttempt: false`, or is behind such an event. */
+  get isPostponed(): boolean {
+    return this.#scheduler.unfinished.areAllPostponed;
+  }
+
   /** How many events the next batch should have. */
   get batchMax(): number {
     const { runner, handler } = this.#options;

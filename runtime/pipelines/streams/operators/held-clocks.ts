@@ -42,7 +42,7 @@ export interface Hold {
   /** @param silentUntilMs  set if `idleMs` would close something at this time */
   onTick(silentUntilMs: number | null): void;
   /** Resolves once nothing is left open that the feeders allow to close now. */
-  untilReleased(): Promise<void>;
+  untilReleased(leavesOut?: 'postponed'): Promise<void>;
   heldTimes(): readonly HeldTime[];
 }
 
@@ -225,8 +225,8 @@ export class HeldClocks {
     );
   }
 
-  untilReleased(): Promise<void> {
-    return this.hold.untilReleased();
+  untilReleased(leavesOut?: 'postponed'): Promise<void> {
+    return this.hold.untilReleased(leavesOut);
   }
 
   has(partition: number): boolean {

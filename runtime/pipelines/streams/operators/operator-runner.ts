@@ -93,6 +93,10 @@ export class OperatorRunner implements HandlerRunner {
     return this.#parts.calls;
   }
 
+  get isPostponed(): boolean {
+    return this.#parts.stage?.isPostponed === true;
+  }
+
   get reports(): RunnerParts['reports'] {
     return this.#parts.reports;
   }
