@@ -29,7 +29,8 @@ export const mapAsync = {
     const { retry = {}, ...limits } = validated(OPTIONS, options);
     const takesContext = parametersOf(given) > 1;
     return {
-      create: () => ({ push: passUnpacked, drop: passDrop }),
+      // The results of a postponed event are released (postponed.ts).
+      create: () => ({ push: passUnpacked, release: ({ item }, node) => passUnpacked(item, node), drop: passDrop }),
       settings: { ...limits, retry },
       async call(item, attempt) {
         const own = withOwnValue(item);

@@ -107,6 +107,21 @@ t('a deletion waits among the values of a lookup, also through a restart', async
   );
 });
 
+t('a deletion passes mapAsync in a reprocess that puts its events in order', async () => {
+  const build = (from: From) =>
+    counted(
+      rowsIn(from, 'numbers')
+        .filter(isSmall, DELETES)
+        .mapAsync(async (value) => value),
+    ).keep();
+  const app = await site.deploy(define(build));
+  await app.publish('numbers', [at(0, 'a', 1), at(1, 'b', 2), at(2, 'c', 3), at(3, 'a', 9), at(4, 'b', null)]);
+  await app.catchUp('p');
+  await app.reprocess('p', { countLate: true });
+  await app.catchUp('p');
+  assert.equal(await valuesOf(app, 'p'), { all: 1 });
+});
+
 t('an event without data is still a value for a function that takes its context, and for a window', async () => {
   await run((from) => {
     const pings = from('rows');
