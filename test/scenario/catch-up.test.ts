@@ -188,6 +188,21 @@ for (const ms of [200, 24 * HOUR_MS]) {
     await topology.catchUp('totals', WITHIN);
     assert.equal(topology.events('out'), []);
   });
+
+  t(`it leaves out held windows behind a wait of ${ms} ms`, async () => {
+    const feeder = definePipeline('feeder', (from) => void from('in').to('totals'));
+    const stream = definePipeline('totals', (from) => {
+      const hours = from('totals')
+        .mapAsync(call, { concurrency: 1 })
+        .window({ tumbling: { sizeMs: HOUR_MS } });
+      hours.aggregate({ count: { by: 'count' } }).to('counts');
+    });
+    const topology = await open({ handlers: [feeder, stream], topics: { in: { partitions: 4 } } });
+    await topology.publish('in', [at('ada', 0), at('ada', 5), at('early', 0)]);
+    await topology.catchUp('feeder');
+    await topology.catchUp('totals', WITHIN);
+    assert.equal(topology.events('counts'), []);
+  });
 }
 
 for (const priorities of [false, true])
