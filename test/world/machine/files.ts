@@ -289,6 +289,7 @@ function handleOf(fd: number, later: (name: string, args: readonly unknown[]) =>
     sync: () => later('fsync', [fd]),
     datasync: () => later('fsync', [fd]),
     close: () => later('close', [fd]),
+    [Symbol.asyncDispose]: () => later('close', [fd]),
   };
 }
 
