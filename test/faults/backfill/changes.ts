@@ -48,7 +48,7 @@ export function changeOf(seed: number): Change {
   const dice = new Prng(seed);
   const twist = TWISTS[seed % TWISTS.length] as Twist;
   for (;;) {
-    const [drawn] = planOf(dice.below(1e9)).definitions;
+    const [drawn] = planOf(dice.below(1e9), isRefused).definitions;
     if (drawn === undefined || drawn.tables.length === 0 || drawn.size > 5 || drawn.moves[0].length === 0) continue;
     const definition = adopted(drawn, `flow${seed}`);
     const { name } = definition;

@@ -11,6 +11,7 @@ import { HOUR_MS, type Outline, someOf } from './random-arguments.ts';
 import { drawEvents, FAR_AHEAD_MS, type Input, KEYS, ROUND_UNITS, START_MS } from './random-events.ts';
 import { drawSteps } from './random-steps.ts';
 import type { Step } from './steps.ts';
+import { givesWrongTables } from './wrong-tables.ts';
 
 const DEFINITIONS = 3;
 /** The last two suit windows of days and of months. */
@@ -78,16 +79,22 @@ interface Frame {
   readonly hasThreads: boolean;
 }
 
-export function planOf(seed: number): Plan {
+/** @param isUnfit  such steps are drawn again */
+export function planOf(seed: number, isUnfit = givesWrongTables): Plan {
   const dice = new Prng(seed);
   const isKilled = [3, 4].includes(seed % 8);
   const frame = { isKilled, hasThreads: seed % 5 === 2 };
   const names = Array.from({ length: DEFINITIONS }, (_, at) => `flow${at + 1}`);
-  const definitions = names.map((name) => drawDefinition(dice.fork(), name, frame));
+  const definitions = names.map((name) => drawDefinition(dice.fork(), name, { ...frame, isUnfit }));
   return { seed, isKilled, changesBuild: seed % 2 === 0, definitions };
 }
 
-function drawDefinition(dice: Prng, name: string, { isKilled, hasThreads }: Frame): Definition {
+function drawDefinition(
+  dice: Prng,
+  name: string,
+  frame: Frame & { readonly isUnfit: typeof givesWrongTables },
+): Definition {
+  const { isKilled, hasThreads, isUnfit } = frame;
   const idles = dice.chance(0.04);
   const unitMs = idles ? IDLE_UNIT_MS : dice.pick(UNITS_MS);
   const size = !idles ? dice.pick(SIZES) : 1;
@@ -101,7 +108,7 @@ function drawDefinition(dice: Prng, name: string, { isKilled, hasThreads }: Fram
   const blocks = settings.handling.onPoison === 'stop';
   const failing = dice.pick([0, 0.15, 0.4]);
   const outline: Outline = { unitMs, size, sources, isSpread, keeps, isDashboard, blocks, failing };
-  const { steps, regroups, rowTopics, groupsRows, hasClock, kept } = drawSteps(dice, outline);
+  const { steps, regroups, rowTopics, groupsRows, hasClock, kept } = drawSteps(dice, outline, isUnfit);
   const isMerged = topics.length > 1 || regroups;
   const partitions = () => (isSpread ? dice.between(2, 4) : isMerged && !idles ? dice.between(1, 3) : 1);
   const inputs = drawn.map((input) => ({ ...input, partitions: partitions() }));

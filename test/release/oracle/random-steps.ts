@@ -5,7 +5,6 @@ import { Arguments, type Outline, someOf } from './random-arguments.ts';
 import { drawEnds, type Kept } from './random-ends.ts';
 import type { Reference, Step } from './steps.ts';
 import { hasState, isRekeyed, originOf, regroups, type Stream, unreadIn, upTo, valuesUpTo } from './streams.ts';
-import { givesWrongTables } from './wrong-tables.ts';
 
 /** Results grow by a factor in each join or hopping window. */
 const VOLUME_MAX = 6;
@@ -189,10 +188,10 @@ class Sketch {
   }
 }
 
-export function drawSteps(dice: Prng, outline: Outline): DrawnSteps {
+export function drawSteps(dice: Prng, outline: Outline, isUnfit: (steps: readonly Step[]) => boolean): DrawnSteps {
   for (;;) {
     const drawn = drawAnySteps(dice, outline);
-    if (!givesWrongTables(drawn.steps)) return drawn;
+    if (!isUnfit(drawn.steps)) return drawn;
   }
 }
 
