@@ -44,7 +44,9 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
         where: ({ tables, steps }, { kind }) =>
           ['dead letter', 'count', 'step count'].includes(kind) &&
           tables.length > 0 &&
-          steps.some(({ calls }) => calls.some(([name, kind]) => name === 'window' && 'session' in Object(kind))),
+          steps.some(({ calls }) =>
+            calls.some(([name, kind]) => name === 'window' && Object.hasOwn(kind as object, 'session')),
+          ),
         fields: 'all',
       },
     ],
