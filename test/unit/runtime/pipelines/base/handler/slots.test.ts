@@ -229,7 +229,7 @@ t('a handler without a method, and one that emits what cannot be cloned, fail wi
   const unclonable: Handler = { handle: () => ({ events: [{ topic: 'out', event: { type: 'x', data: () => 1 } }] }) };
   for (const [handler, reason] of [
     [{}, /neither handle nor handleBatch/],
-    [unclonable, /could not be cloned/],
+    [unclonable, /JSON cannot hold a function/],
   ] as const) {
     const rig = await HandlerRig.start({ handler: () => handler, settings: { retry: { attempts: 1 } } });
     await rig.publish(['1']);
