@@ -210,7 +210,7 @@ const results = () =>
 
 for (const [source, settings] of Object.entries(SOURCES)) {
   t(`an event from a wrong clock stays too early, from ${source}`, async () => {
-    await open([counting([windowOf(1)], settings)]);
+    await open([counting([windowOf(1, { aheadMs: MINUTE_MS })], settings)]);
     await topology.publish('readings', [present('a'), present('wrong', 5 * HOUR_MS), present('a')]);
     await topology.advance(MINUTE_MS);
     await topology.publish('readings', present('b'));

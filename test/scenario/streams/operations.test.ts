@@ -64,7 +64,9 @@ t.after.each(async () => {
 t.after(() => directory.remove());
 
 t('it pauses, keeps its state through a rename, and is computed again by a reprocess', async () => {
-  let app = await deploy(define(merged));
+  // Only an edited function changes results without a backfill.
+  const times = (factor: number) => (values: Stream<number>) => merged(values.map((value) => factor * value));
+  let app = await deploy(define(times(1)));
   assert.is(await stateAfter(app, 'totals', 'a', 1, 2), 3);
   await app.pause('totals');
   await assert.rejects(stateAfter(app, 'totals', 'a', 3), /paused/);
@@ -72,9 +74,9 @@ t('it pauses, keeps its state through a rename, and is computed again by a repro
   await app.resume('totals');
   assert.is(await stateAfter(app, 'totals', 'a'), 6);
 
-  app = await deploy(define(merged, 'sums'), { pipelines: [{ name: 'sums', formerly: 'totals' }] });
+  app = await deploy(define(times(1), 'sums'), { pipelines: [{ name: 'sums', formerly: 'totals' }] });
   assert.is(await stateAfter(app, 'sums', 'a', 4), 10);
-  app = await deploy(define((values) => merged(values.map((value) => 2 * value)), 'sums'));
+  app = await deploy(define(times(2), 'sums'));
   assert.is(await stateAfter(app, 'sums', 'a', 5), 20);
   await app.reprocess('sums', { from: 'start' });
   assert.is(await stateAfter(app, 'sums', 'a'), 30);
