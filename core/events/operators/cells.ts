@@ -13,33 +13,47 @@ import type { FirstKey, StateStore } from './state-store.ts';
  * Never change a value in place. All members but `value`, `set` and the place in its family are the table's.
  */
 export class Cell<Value = unknown> {
-  value: Value | undefined = undefined;
-  family: Family;
+  declare value: Value | undefined;
+  declare family: Family;
   /** Its place in its family. Each kind uses some of these. */
-  row = '';
-  timeMs = 0;
-  rest = '';
-  tail = '';
+  declare row: string;
+  declare timeMs: number;
+  declare rest: string;
+  declare tail: string;
   /** Its name in the table. Null while only its family knows it. */
-  name: string | null = null;
-  bytes = 0;
+  declare name: string | null;
+  declare bytes: number;
   /** The batch that has last changed it, and has not undone that. */
-  changedIn = 0;
+  declare changedIn: number;
   /** Whether it had no value before that batch. */
-  wasAbsent = true;
+  declare wasAbsent: boolean;
   /** Whether `bytes` is a guess, or that of an earlier value. */
-  isUnmeasured = false;
+  declare isUnmeasured: boolean;
   /** Whether the sorted keys have its name. */
-  isListed = false;
+  declare isListed: boolean;
   /** Whether the copy has its name. */
-  isStored = false;
+  declare isStored: boolean;
   /** Since `evict` last came by. */
-  isUsed = false;
+  declare isUsed: boolean;
   /** It never leaves memory, even without a value. */
-  isPinned = false;
+  declare isPinned: boolean;
 
   constructor(family: Family) {
+    this.value = undefined;
     this.family = family;
+    this.row = '';
+    this.timeMs = 0;
+    this.rest = '';
+    this.tail = '';
+    this.name = null;
+    this.bytes = 0;
+    this.changedIn = 0;
+    this.wasAbsent = true;
+    this.isUnmeasured = false;
+    this.isListed = false;
+    this.isStored = false;
+    this.isUsed = false;
+    this.isPinned = false;
   }
 
   /** @param value  undefined deletes it @throws StateFullError, and changes nothing then */

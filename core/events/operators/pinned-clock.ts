@@ -18,24 +18,24 @@ type Entry = readonly [newestMs: number, atMs: number, floorMs?: number, heldMs?
 export const pinnedClock: StepClock = {
   observeValue(state, timeMs, nowMs) {
     const advancedMs = state.limits?.advancedMs ?? NEVER;
-    return raise(opened(state, CLOCK_CELL), timeMs, advancedMs, advancedMs, nowMs);
+    return raiseClock(opened(state, CLOCK_CELL), timeMs, advancedMs, advancedMs, nowMs);
   },
   atTick({ state, nowMs }) {
     const advancedMs = state.limits?.advancedMs ?? -Infinity;
     const cell = opened(state, CLOCK_CELL);
     if (cell.value === undefined && advancedMs === -Infinity) return -Infinity;
-    return raise(cell, NEVER, advancedMs, advancedMs, nowMs);
+    return raiseClock(cell, NEVER, advancedMs, advancedMs, nowMs);
   },
   finalMs: ({ state }) => progress(state)?.finalMs ?? -Infinity,
   keepBoth(state, watermarkMs, finalMs) {
     const cell = opened(state, CLOCK_CELL);
-    if (cell.value !== undefined && !Number.isNaN(watermarkMs)) raise(cell, NEVER, watermarkMs, finalMs, 0);
+    if (cell.value !== undefined && !Number.isNaN(watermarkMs)) raiseClock(cell, NEVER, watermarkMs, finalMs, 0);
   },
   progress,
 };
 
-/** Each of its times only rises. @returns the time that it has released */
-function raise(cell: Cell, timeMs: number, toFloorMs: number, toReleasedMs: number, nowMs: number): number {
+/** Each of its times only rises. A value raises all three, the last two to its step's time. @returns the time that it has released */
+export function raiseClock(cell: Cell, timeMs: number, toFloorMs: number, toReleasedMs: number, nowMs: number): number {
   const entry = cell.value as Entry | undefined;
   const newestBefore = entry === undefined ? NEVER : entry[0];
   const floorBefore = entry?.[2] ?? NEVER;

@@ -31,7 +31,8 @@ export class TimedCells {
     const place = isLast ? (chunks[this.#at] as Cell[]).length : this.#search(cell.timeMs, cell.rest);
     const chunk = chunks[this.#at] as Cell[];
     if (isLast) this.latestMs = cell.timeMs;
-    if (place === chunk.length) chunk.push(cell);
+    if (this.size === 0) chunks[0] = [cell];
+    else if (place === chunk.length) chunk.push(cell);
     else chunk.splice(place, 0, cell);
     if (place === 0 && this.#at === 0) this.first = cell;
     if (chunk.length > CHUNK_MAX) chunks.splice(this.#at + 1, 0, chunk.splice(CHUNK_MAX >>> 1));
@@ -55,9 +56,13 @@ export class TimedCells {
   /** Both times count. */
   between(fromMs: number, toMs: number, max: number): Cell[] {
     const chunks = this.#chunks;
+    const { first } = this;
+    if (first === undefined || first.timeMs > toMs || max === 0) return [];
+    // Most rows have one cell, and an array that grows takes room for many.
+    if (this.size === 1) return first.timeMs < fromMs ? [] : [first];
     const found: Cell[] = [];
     this.#at = 0;
-    let place = fromMs <= (this.first?.timeMs ?? Infinity) ? 0 : this.#search(fromMs, '');
+    let place = fromMs <= first.timeMs ? 0 : this.#search(fromMs, '');
     for (let at = this.#at; at < chunks.length; at += 1, place = 0) {
       for (const chunk = chunks[at] as Cell[]; place < chunk.length; place += 1) {
         const cell = chunk[place] as Cell;

@@ -49,8 +49,8 @@ export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, 
   return {
     add(before, given, _timeMs, pieces) {
       const value = given as Value;
-      if (isSpilled(before)) {
-        const after = rules.add(before, value, pieces);
+      if ((before as Partial<State> | null)?.sets !== undefined) {
+        const after = rules.add(before as State, value, pieces);
         return after.sets.length === 1 ? after : compacted(after, pieces);
       }
       const listed = listOf(before);

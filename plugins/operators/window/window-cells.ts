@@ -2,6 +2,7 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import type { Cell, CellStore } from '../../../core/events/operators/cells.ts';
+import { CLOCK_ENTRY } from '../../../core/events/operators/event-clock.ts';
 import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { FirstKey } from '../../../core/events/operators/state-store.ts';
 import type { Timer } from '../../../core/events/operators/time-index.ts';
@@ -15,6 +16,7 @@ import type { Added, Closing, InspectedWindow, TimedValue } from './windows.ts';
 export class WindowCells {
   readonly state: StateStore;
   readonly open: Timer;
+  readonly clock: Cell;
   readonly #options: Cell;
   readonly #change: Cell;
   readonly #notes: Cell;
@@ -27,6 +29,7 @@ export class WindowCells {
   constructor(state: CellStore) {
     this.state = state;
     this.open = OPEN.in(state);
+    this.clock = state.cell(CLOCK_ENTRY);
     this.#options = state.cell(DEFINITION_ENTRY);
     this.#change = state.cell(CHANGE_ENTRY);
     this.#notes = state.cell(NOTES_ENTRY);

@@ -193,7 +193,7 @@ t('a late value reads and writes as much with a history of 500 windows as with o
   }
   assert.equal(costs[1], costs[0]);
   // The window, the version of its result in the history, and the record of the times that the input has had.
-  assert.equal([Number(costs[0]?.put) + Number(costs[0]?.change), costs[0]?.range], [3, 0]);
+  assert.equal([costs[0]?.change, costs[0]?.range], [3, 0]);
 });
 
 const RULES = {
