@@ -98,6 +98,8 @@ t('a process that cannot run a configuration goes on with the last one, and ever
   assert.is(pipelinesOf(two), 'a');
   await one.liveConfig.apply({ content: configOf('one', named('c')) });
   await eventually(() => pipelinesOf(two) === 'c');
+  // A process reports after it has applied a configuration.
+  await eventually(async () => (await two.processes()).every(({ report }) => report?.config.number === 3));
   const last = (await two.processes()).map(({ name, report }) => `${name} ${JSON.stringify(report?.config)}`);
   assert.equal(last, ['one {"number":3,"problem":null}', 'two {"number":3,"problem":null}']);
 });

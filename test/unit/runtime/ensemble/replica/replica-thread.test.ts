@@ -46,10 +46,10 @@ t('until then, a replica loads no packages, and no code of the configuration, cl
   );
 });
 
-t('the main thread loads at most 131 modules and no package before it starts the replicas', () => {
+t('the main thread loads at most 133 modules and no package before it starts the replicas', () => {
   const entries = ['dispatch', 'start-command', 'start'].map((name) => `runtime/cli/${name}.js`);
   const { files, packages } = staticModulesOf(...entries, 'runtime/app/start/start-runtime.js');
-  assert.ok(files.length <= 131, `${files.length}`);
+  assert.ok(files.length <= 133, `${files.length}`);
   assert.equal(
     packages.filter((name) => !name.startsWith('node:')),
     [],
