@@ -71,7 +71,9 @@ export function pluginsPage(plugins: readonly BuiltIn[]): string {
   const sections: string[] = [];
   for (const [kind, text] of KINDS) {
     const ofKind = plugins.filter((plugin) => plugin.kind === kind);
-    overview.push(`- **${kind}s:** ${ofKind.map(({ name }) => `[\`${name}\`](#${name}-${kind})`).join(', ')}`);
+    overview.push(
+      `- **${kind}s:** ${ofKind.map(({ name }) => `[\`${name}\`](#${name.toLowerCase()}-${kind})`).join(', ')}`,
+    );
     sections.push(`## ${kind[0]?.toUpperCase()}${kind.slice(1)}s\n\n${text}\n`);
     sections.push(...ofKind.map((plugin, index) => pluginSection(plugin, ofKind.slice(0, index))));
   }
@@ -152,7 +154,9 @@ function pluginSection(plugin: BuiltIn, earlier: readonly BuiltIn[]): string {
   const parts = [`### \`${name}\` ${kind}`, summary, text];
   if (own.length > 0) parts.push(['| option | default | meaning |', '|---|---|---|', ...own].join('\n'));
   if (similar !== undefined) {
-    parts.push(`Options shared with [\`${similar.name}\`](#${similar.name}-${kind}): \`${shared.join('`, `')}\`.`);
+    parts.push(
+      `Options shared with [\`${similar.name}\`](#${similar.name.toLowerCase()}-${kind}): \`${shared.join('`, `')}\`.`,
+    );
   }
   return `${parts.join('\n\n')}\n`;
 }
