@@ -7,6 +7,7 @@ import type { Cause } from '../../core/events/records/cause.ts';
 import type { Discarded } from '../../core/hooks/keyed-operators.ts';
 import type { Node } from './graph.ts';
 import { eventOf } from './item.ts';
+import { shown } from './leaving.ts';
 import type { PlacedStep } from './placed-steps.ts';
 import { type Refusal, withLetters } from './refusals.ts';
 import type { Refused, StepNode } from './step.ts';
@@ -95,7 +96,7 @@ export class AtHand {
   setAside(node: Node, { item, discard, discarded, isPartly }: Refused, side: number): void {
     const isOfResult = this.isInResult;
     const ofStep = { ...discard, step: node.at, isOfResult, detail: `step ${node.name}: ${discard.detail}` };
-    const output = { event: eventOf(item), topic: discarded ?? null, discard: ofStep };
+    const output = { event: eventOf(shown(item)), topic: discarded ?? null, discard: ofStep };
     this.add(output);
     if (discarded !== undefined) return;
     this.#refusals ??= new Map();

@@ -8,7 +8,12 @@ import type { Drop, StepNode } from './step.ts';
 /** For an item whose value is null: whether it passes this input as a deletion. */
 export function isDeletion(item: Item, { ofNull }: Routes): boolean {
   if (ofNull === 'value' || hasOnlyBytes(item)) return false;
-  return ofNull === 'deletion' || !(item.isOriginal && isTombstone(item.cause));
+  return ofNull === 'deletion' || !lacksData(item);
+}
+
+/** For an item whose value is null: whether that stands for an event without data, and is no value of an event or a function. */
+export function lacksData(item: Item): boolean {
+  return item.isOriginal && isTombstone(item.cause);
 }
 
 /** An original null stays one, so that `to` forwards its record, and a table recognizes bytes that nothing has decoded. */
@@ -48,6 +53,27 @@ export function unpacked(item: Item): Leaving | null {
   if (packed === null || reason === undefined || !REASONS.includes(reason)) return null;
   const last = packed.last === undefined ? null : withValue(item, packed.last);
   return { drop: dropOf(item, reason, packed.fromMs), last };
+}
+
+/** The item as a user sees it: a row that leaves has its last value, or null. */
+export function shown(item: Item): Item {
+  const leaving = unpacked(item);
+  return leaving === null ? item : (leaving.last ?? leaving.drop.item);
+}
+
+/** What `shown` leaves out: why the row leaves, what it had as its last value, and `fromMs`. Null if the item is not packed. */
+export function packingOf(item: Item): string | null {
+  const leaving = unpacked(item);
+  if (leaving === null) return null;
+  const { drop, last } = leaving;
+  return `${drop.reason} ${last === null ? 'none' : last.value === null ? 'null' : 'value'} ${drop.fromMs}`;
+}
+
+/** Undoes `shown`. If an edit has put a value in the place of a null, the row stays with that value. */
+export function repacked(item: Item, packing: string): Item {
+  const [reason, last, fromMs] = packing.split(' ') as [Reason, string, string];
+  if (last !== 'value' && item.value !== null) return item;
+  return last === 'none' ? packedDrop({ item, reason, fromMs: Number(fromMs) }) : packedValue(item, reason);
 }
 
 /** Passes on an item that may be packed. */

@@ -5,6 +5,7 @@
 
 import type { CloudEvent } from 'threadkeeper/plugin';
 import { eventOf, hasOnlyBytes, type Item, itemOf, withoutRecord, withRank } from './item.ts';
+import { packingOf, repacked, shown } from './leaving.ts';
 import type { Result, StepNode, StepSetup } from './step.ts';
 import { valueIn, withoutDates } from './stored.ts';
 
@@ -18,9 +19,19 @@ const TIMER_ATTRIBUTE = 'streamtimer';
 const DATES_ATTRIBUTE = 'streamdates';
 /** The input of its step, if that has refused it. */
 const SIDE_ATTRIBUTE = 'streamside';
-const ATTRIBUTES = [SIDE_ATTRIBUTE, RESUME_ATTRIBUTE, RANK_ATTRIBUTE, TIMER_ATTRIBUTE, DATES_ATTRIBUTE];
+/** Set for a row that leaves. */
+const LEAVES_ATTRIBUTE = 'streamleaves';
+const ATTRIBUTES = [
+  SIDE_ATTRIBUTE,
+  RESUME_ATTRIBUTE,
+  RANK_ATTRIBUTE,
+  TIMER_ATTRIBUTE,
+  DATES_ATTRIBUTE,
+  LEAVES_ATTRIBUTE,
+];
 
-export function letterOf({ item, timer, side }: Result, place: string): CloudEvent {
+export function letterOf({ item: given, timer, side }: Result, place: string): CloudEvent {
+  const [item, packing] = [shown(given), packingOf(given)];
   const { value: data, dates } = withoutDates(item.value);
   return {
     ...eventOf(item),
@@ -30,6 +41,7 @@ export function letterOf({ item, timer, side }: Result, place: string): CloudEve
     ...(timer !== undefined && { [TIMER_ATTRIBUTE]: timer }),
     ...(side !== undefined && { [SIDE_ATTRIBUTE]: String(side) }),
     ...(dates.length > 0 && { [DATES_ATTRIBUTE]: JSON.stringify(dates) }),
+    ...(packing !== null && { [LEAVES_ATTRIBUTE]: packing }),
   };
 }
 
@@ -42,10 +54,10 @@ export function failAlone(item: Item, node: StepNode, { name, context }: StepSet
 export function resultIn(letter: CloudEvent): Result {
   const { [TIMER_ATTRIBUTE]: timer, [SIDE_ATTRIBUTE]: side, [DATES_ATTRIBUTE]: dates = '[]' } = letter;
   const value = valueIn({ value: structuredClone(letter.data ?? null), dates: JSON.parse(String(dates)) });
-  const item = restoredItem(letter, value);
+  const [item, packing] = [restoredItem(letter, value), letter[LEAVES_ATTRIBUTE]];
   return {
     type: 'result',
-    item,
+    item: typeof packing === 'string' ? repacked(item, packing) : item,
     ...(typeof timer === 'string' && { timer }),
     ...(side !== undefined && { side: Number(side) }),
   };

@@ -115,8 +115,7 @@ export class LinkedStep implements StepNode {
   /** Gives an item to the step. */
   push(item: Item, side: number): void {
     const { node } = this;
-    if (item.value === null && this.leavesFor === null && isDeletion(item, node.routes[side] as Routes))
-      return this.#takeLast(item, 'deleted', side);
+    if (item.value === null && this.#isDeletion(item, side)) return this.#takeLast(item, 'deleted', side);
     if (item.lent !== undefined) invariant(node.kind === 'keep', 'E549: only keep gets a draft');
     this.#counts.onIn(node.at);
     this.enter(side);
@@ -131,6 +130,12 @@ export class LinkedStep implements StepNode {
       throw errorIn(node.name, cause);
     }
     if (item.timeMs < watermarkMs && node.isKeptLater) this.#onBehind(item, side);
+  }
+
+  /** `mapAsync` gets the results of its calls, so its null is an output, like that of `map`. */
+  #isDeletion(item: Item, side: number): boolean {
+    const { kind, routes } = this.node;
+    return this.leavesFor === null && kind !== 'mapAsync' && isDeletion(item, routes[side] as Routes);
   }
 
   /** Sets the step's scope. Earlier steps that still have values may hold its time back. */

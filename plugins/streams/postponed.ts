@@ -13,7 +13,8 @@ import { TimeIndex } from '../../core/events/operators/time-index.ts';
 import type { Cause } from '../../core/events/records/cause.ts';
 import type { ChainRun } from './calls.ts';
 import type { Graph, Source } from './graph.ts';
-import type { Item } from './item.ts';
+import { type Item, withValue } from './item.ts';
+import { lacksData } from './leaving.ts';
 import { itemFrom, type StoredItem, storedItem } from './steps/waiting.ts';
 import { checkStorable, type StoredValue, storedValue, valueIn } from './stored.ts';
 
@@ -22,11 +23,13 @@ export const POSTPONED = new TimeIndex({ prefix: 'from:!postponed:0\u0000' });
 const WIDTHS = { input: 3, partition: 5, offset: 16, step: 4 };
 const PLACE_LENGTH = Object.values(WIDTHS).reduce((sum, width) => sum + width);
 
+type StoredResult = readonly [key: string, timeMs: number, item: StoredItem, lacksData?: boolean];
+
 interface StoredEvent extends StoredValue {
   /** The name of its `from`. */
   readonly step: string;
   readonly record?: RecordJson;
-  readonly calls?: { readonly step: string; readonly results: readonly (readonly [string, number, StoredItem])[] };
+  readonly calls?: { readonly step: string; readonly results: readonly StoredResult[] };
 }
 
 export interface PostponedEvent {
@@ -76,7 +79,7 @@ export function postpone(
   const digits = (['input', 'partition', 'offset', 'step'] as const).map((name) =>
     String(place[name]).padStart(WIDTHS[name], '0'),
   );
-  const results = run?.results.map((one) => [one.key, one.timeMs, storedItem(one)] as const) ?? [];
+  const results = run?.results.map(storedResult) ?? [];
   for (const [, , { value }] of results) checkStorable(value, 'in a reprocess with countLate, the result of mapAsync');
   const record = recordJsonOf(event);
   const attributes = Object.fromEntries(Object.entries(event).filter(([, value]) => value !== undefined));
@@ -95,13 +98,24 @@ export function takePostponed(table: StateStore): PostponedEvent | null {
   if (entry === undefined) return null;
   table.delete(POSTPONED.nameOf(entry.timeMs, entry.rest));
   const stored = entry.value as StoredEvent;
-  const results = stored.calls?.results.map(([key, timeMs, one]) => itemFrom(one, key, timeMs)) ?? [];
+  const results = stored.calls?.results.map(resultFrom) ?? [];
   return {
     timeMs: entry.timeMs,
     step: stored.step,
     event: withRecordJson(valueIn(stored) as CloudEvent, stored.record),
     calls: stored.calls === undefined ? null : { step: stored.calls.step, results },
   };
+}
+
+function storedResult(item: Item): StoredResult {
+  const stored = [item.key, item.timeMs, storedItem(item)] as const;
+  return item.value === null && lacksData(item) ? [...stored, true] : stored;
+}
+
+/** A stored item's cause has no data, so any null would pass for an event without data. */
+function resultFrom([key, timeMs, stored, hadNoData]: StoredResult): Item {
+  const item = itemFrom(stored, key, timeMs);
+  return item.value === null && !hadNoData ? withValue(item, null) : item;
 }
 
 /** Null for any other entry. */

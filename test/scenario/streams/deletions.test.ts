@@ -1,7 +1,9 @@
 /** A row that leaves one table leaves the next, whatever steps lie in between. Otherwise the stream is refused. */
 
 import { defineTable } from '../../../core/hooks/index.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { definePipeline, type From, type Stream } from '../../../plugins/streams/index.ts';
+import { defineApp } from '../../../runtime/app/index.ts';
 import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { unchecked } from '../../support/unchecked.ts';
@@ -120,6 +122,67 @@ t('a deletion passes mapAsync in a reprocess that puts its events in order', asy
   await app.reprocess('p', { countLate: true });
   await app.catchUp('p');
   assert.equal(await valuesOf(app, 'p'), { all: 1 });
+});
+
+for (const isReprocessed of [false, true])
+  t(`a null from mapAsync is like one from map${isReprocessed ? ', in a reprocess' : ''}`, async () => {
+    const build = (from: From) => {
+      const found = rowsIn(from, 'numbers').mapAsync(async (value) => (isSmall(value) ? value : null));
+      found.filter((value) => value !== null, { deletes: false }).keep({ name: 'ignored' });
+      found.map((value, _) => value ?? 0).keep({ name: 'deleted' });
+      // Only with state does a reprocess put the events in order.
+      found.dedupe().keep();
+    };
+    const app = await site.deploy(define(build));
+    await app.publish('numbers', [at(0, 'a', 1), at(1, 'b', 2), at(2, 'a', 9)]);
+    await app.catchUp('p');
+    if (isReprocessed) await app.reprocess('p', { countLate: true });
+    await app.catchUp('p');
+    assert.equal([await valuesOf(app, 'p/ignored'), await valuesOf(app, 'p/deleted')], [{ a: 1, b: 2 }, { b: 2 }]);
+  });
+
+t('a row that leaves shows as a deletion while it waits in lookup', async () => {
+  const build = (from: From) => {
+    const pairs = rowsIn(from, 'numbers', { outOfOrderMs: 60_000 }).filter(isSmall, DELETES).lookup(from('others'));
+    pairs.keep().to('out');
+  };
+  await using app = defineApp({ handlers: [define(build)], cwd: site.directory.path, config: {}, log() {} });
+  await app.publish('numbers', [at(0, 'a', 1), at(1, 'a', 9), at(2, 'a', null)]);
+  await app.catchUp('p');
+  const headers = { origin: 'http://app', 'content-type': 'application/json' };
+  const body = JSON.stringify({ pipeline: 'p', key: 'a' });
+  const page = app.page({ base: '/', authorize: () => true });
+  const held = await (await page(new Request('http://app/api/keys.held', { method: 'POST', headers, body }))).text();
+  assert.not.match(held, 'leaves');
+  assert.equal(held.match(/waiting \w+/g), ['waiting value', 'waiting deletion', 'waiting deletion']);
+});
+
+t('the dead letter of a row that leaves has its last value, and the redrive removes the row', async () => {
+  let isBroken = true;
+  const build = (from: From) => {
+    const pairs = rowsIn(from).lookup(from('others')).keep();
+    pairs.map(({ left }) => (left === null && isBroken ? assert.unreachable('broken') : left)).to('out');
+  };
+  await run(build, [at(0, 'a', 1), at(1, 'b', 2), at(2, 'a', null)]);
+  assert.equal(
+    kit.deadLetters().map(({ event }) => propertiesOf(event).data),
+    [null],
+  );
+  isBroken = false;
+  await kit.redrive('p');
+  assert.equal(await valuesOf(kit, 'p'), { b: { left: 2, right: null } });
+});
+
+t('a row that leaves, and is older than the history of a lookup, is discarded with its last value', async () => {
+  const build = (from: From) =>
+    rowsIn(from, 'rows', { discarded: 'late' })
+      .lookup(from('others', { discarded: 'late' }), { historyMs: 1000 })
+      .keep()
+      .to('out');
+  await run(build);
+  await kit.publish('others', [at(10, 'a', 1), at(20, 'a', 2), at(30, 'a', 3)]);
+  await kit.publish('rows', [at(40, 'a', 1), at(11, 'a', null)]);
+  assert.equal(written('late'), [['a', null]]);
 });
 
 t('an event without data is still a value for a function that takes its context, and for a window', async () => {
