@@ -38,6 +38,19 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     oracle: [{ where: () => true, fields: ['revision'] }],
   },
   {
+    change: 'An old value gets `null` instead of a dead letter',
+    oracle: [
+      {
+        // A drawn `historyMs` is longer than the story, so only the default lets a value be that old.
+        where: ({ steps }) =>
+          steps.some(({ calls }) =>
+            calls.some(([name, , options]) => name === 'lookup' && !Object.hasOwn(options as object, 'historyMs')),
+          ),
+        fields: 'all',
+      },
+    ],
+  },
+  {
     change: 'only if a closed session may lack it',
     oracle: [
       {

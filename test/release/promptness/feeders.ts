@@ -170,9 +170,10 @@ const OTHERS = {
     onBeat: publishing(ORDER),
   },
   'live-definition': live(defining((from) => from('raw').scan((count) => count + 1, 0))),
+  // A reader's window may not split the result of a calendar day.
   'open-defined-day': defining((from) =>
     from('raw', IDLE)
-      .window(DAY)
+      .window({ hopping: { sizeMs: 24 * HOUR_MS, everyMs: 12 * HOUR_MS } })
       .aggregate({ count: { by: 'count' } }),
   ),
   'open-defined-join': defining((from) =>
