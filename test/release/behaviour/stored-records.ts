@@ -13,7 +13,7 @@ const PARTITION_PATH = /^\/model\/topics\/([^/]+)\/(\d+)$/;
 const GENERATED_IDS = [
   // The number in an event's generated id, and the digest of such an id. No release promises how a process counts its ids.
   /(?<="[0-9a-z]{6,12}-e)[0-9a-z]+(?=\\*")/g,
-  /(?<=\\")([0-9a-f]{24}(?=\\")|[0-9a-f]{8}(?=-\d+\\"))/g,
+  /(?<=["/])([0-9a-f]{24}(?=\\*"|$)|[0-9a-f]{8}(?=-\d+\\"))/g,
   // A workflow's token, which is random in spite of the seed.
   /(?<=\\")[0-9a-f]{12}[0-9a-z]{1,3}(?=\\")/g,
   // The separator in the id of a load, which says whether that load leaves a note for jobs. Its process and number are compared.
