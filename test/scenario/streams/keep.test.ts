@@ -277,7 +277,7 @@ t('on Kafka, values of one key from several processes meet at its home, also aft
   for (const app of both) await app.stop();
   const merged = definePipeline('digits', (from) =>
     from(numbers)
-      .keyBy((value) => value % 20)
+      .keyBy((value) => Math.abs(value) % 20)
       .dedupe()
       .keep(),
   );
