@@ -380,14 +380,14 @@ export class OperatorHost {
     const [link, table] = [this.links[at], state.tables[at]];
     if (link === undefined || table === undefined) return 0;
     const { operator } = link;
-    const theirs = attributed(link, () => names.filter((name) => keys.has(operator.keyOfEntry?.(name) ?? null)));
+    const erased = attributed(link, () => names.filter((name) => keys.has(operator.keyOfEntry?.(name) ?? null)));
     atomically(state, () => {
-      for (const name of theirs) {
+      for (const name of erased) {
         attributed(link, () => operator.onErase?.(name, table));
         table.delete(name);
       }
     });
-    return theirs.length;
+    return erased.length;
   }
 
   /** Takes the keys out of this shared entry of one operator. @returns whether it had any @throws like `erase` */

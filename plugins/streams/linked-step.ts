@@ -271,7 +271,7 @@ export class LinkedStep implements StepNode {
     this.#hasRefused = true;
   }
 
-  /** With a topic for discards, it is none, because it has counted. */
+  /** If the stream has the option `discarded`, this does nothing: the value has counted, so it is not a discard. */
   refusePartly(item: Item): void {
     if (this.#atHand.discarded === undefined) this.refuse(partlyLate(item));
   }

@@ -119,7 +119,7 @@ export const TIME_LENGTH = 16;
 
 const TIME_TEXT = /\d{16}/y;
 
-/** The time that `timeKey` has written at this position. NaN if there is none. */
+/** Parses the `timeKey` at this position. Returns NaN for any other text. */
 export function timeAt(name: string, position: number): number {
   TIME_TEXT.lastIndex = position;
   const timeMs = TIME_TEXT.test(name) ? Number(name.slice(position, position + TIME_LENGTH)) + FIRST_MS : Number.NaN;

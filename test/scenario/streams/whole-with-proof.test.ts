@@ -119,18 +119,21 @@ async function cutTopic(): Promise<void> {
 const MERGED: Chain = (from) => total(from(numbers).keyBy((_, { key }) => key));
 
 for (const [how, chain] of Object.entries({ 'by partition': TOTAL, merged: MERGED })) {
-  t(`a new stream lacks the first events, also after a restart and a backfill, until it is told: ${how}`, async () => {
-    await cutTopic();
-    assert.is(await rowsOf(await deploy(chain)), 'a=4? b=2?');
-    const app = await deploy(chain, at(31, 'a', 8));
-    await app.backfill('p');
-    assert.is(await rowsOf(app), 'a=12? b=2?');
-    assert.match(await findingOf(app), /topic numbers no longer has its first events.*reprocess p --from start/);
-    await app.reprocess('p', { from: 'start' });
-    await app.catchUp('p');
-    assert.equal([await rowsOf(app), await findingOf(app)], ['a=12 b=2', '']);
-    assert.is(await rowsOf(await deploy(chain)), 'a=12 b=2');
-  });
+  t(
+    `a new stream lacks the first events, also after a restart and a backfill, until you say where it begins: ${how}`,
+    async () => {
+      await cutTopic();
+      assert.is(await rowsOf(await deploy(chain)), 'a=4? b=2?');
+      const app = await deploy(chain, at(31, 'a', 8));
+      await app.backfill('p');
+      assert.is(await rowsOf(app), 'a=12? b=2?');
+      assert.match(await findingOf(app), /topic numbers no longer has its first events.*reprocess p --from start/);
+      await app.reprocess('p', { from: 'start' });
+      await app.catchUp('p');
+      assert.equal([await rowsOf(app), await findingOf(app)], ['a=12 b=2', '']);
+      assert.is(await rowsOf(await deploy(chain)), 'a=12 b=2');
+    },
+  );
 
   t(`retention that overtakes a stream makes its values partial, and not before that: ${how}`, async () => {
     let app = await deploy(chain, ...EVENTS);

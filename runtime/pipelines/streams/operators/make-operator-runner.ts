@@ -99,12 +99,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
-  const badResults = new BadResults({
-    config: checked.config,
-    topic: topics.named(topic),
-    links,
-    seams,
-  });
+  const badResults = new BadResults({ config: checked.config, topic: topics.named(topic), links, seams });
   const complete = (event: EventInit) => topics.complete(event, `/pipelines/${storedName}`);
   const chain = hostOf(links, { complete, resultsFailAlone: badResults.areGivenUp });
   const steps = {
