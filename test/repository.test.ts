@@ -101,8 +101,7 @@ const MEASURED_BY_WALL_TIME =
   /(?<!performance\.)\b(?:now|wallMs)\(\) *[-+<>]|(?:[-+<]|(?<!=)>) *(?!performance)(?:[\w#]+\.)*(?:now|wallMs)\(\)/;
 /** Who reckons with wall time all the same, each with its reason. */
 const CALENDARS: Readonly<Record<string, string>> = {
-  'runtime/pipelines/streams/growth/split-watch.ts':
-    'other processes, and the next start, read when state was moved or split',
+  'runtime/streams/growth/split-watch.ts': 'other processes, and the next start, read when state was moved or split',
   'runtime/app/services/health/crash-history.ts': 'the crashes of earlier processes',
   'runtime/pipelines/event-path/intake/due-timers.ts': 'a timer is due at a calendar time',
   'runtime/pipelines/tasks/requests/old-requests.ts': 'the time at which a request was sent is stored',
@@ -111,7 +110,7 @@ const CALENDARS: Readonly<Record<string, string>> = {
   'runtime/app/data/continuous-backup/credentials.ts': 'the expiry of a token that another machine has issued',
   'runtime/pipelines/base/state/pipeline-store.ts': 'the expiry of notes that an earlier process has stored',
   'plugins/job/attempt.ts': 'the end of a wait that a job asks for is stored',
-  'runtime/pipelines/streams/feeders/probe.ts': 'compares the times of events with the calendar',
+  'runtime/streams/feeders/probe.ts': 'compares the times of events with the calendar',
   'plugins/generators/cron.ts': 'waits for times of the calendar, and knows when the clock is set',
   'plugins/generators/interval.ts': 'the timestamp of a tick that is a little late',
   'plugins/handlers/file.ts': 'the age of a file that an earlier process has made',

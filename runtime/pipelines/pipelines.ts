@@ -44,6 +44,7 @@ import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.t
 import { checkOptionNames } from '../../core/kit/option-names.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
+import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config } from './base/config/pipeline-config.ts';
 import type { GeneratorLease } from './base/config/sharing.ts';
@@ -71,7 +72,6 @@ import type { TimelineOptions } from './operations/keys/timelines.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
 import { Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
-import { InputsTopic } from './streams/inputs/inputs-topic.ts';
 
 interface PipelinesOptions extends RunningOptions, MaintenanceOptions {
   /** Called once the configuration is accepted, before its topics open. Default: does nothing. */

@@ -559,7 +559,7 @@ export class TestTopology extends CoordinatedOperations {
     this.#onNewWork();
     // The clock must not run while the code loads.
     if (name === 'erase') await import('../pipelines/operations/maintenance/erase.ts');
-    if (name === 'backfill') await import('../pipelines/operations/backfill/backfill.ts');
+    if (name === 'backfill') await import('../streams/backfill/backfill.ts');
     if (name === 'reprocess') await import('../pipelines/operations/reprocess/reprocessing.ts');
     const result = await this.#advanceUntilSettled(run(), () => this.#waitsForResume(name, params));
     await this.#runDueWork();

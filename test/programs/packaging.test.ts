@@ -156,7 +156,7 @@ const UNUSED = [
   'runtime/client/recipes/',
   'runtime/events/kafka-api/',
   'runtime/events/registry/',
-  'runtime/pipelines/streams/operators/',
+  'runtime/streams/operators/',
   'runtime/pipelines/event-path/source/',
   'runtime/pipelines/operations/reload/',
   'runtime/testing/',

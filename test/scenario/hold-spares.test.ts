@@ -3,7 +3,7 @@
 import type { CloudEvent, EventInit } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology, VirtualClock } from 'threadkeeper/testing';
-import { Feeders } from '../../runtime/pipelines/streams/feeders/feeders.ts';
+import { Feeders } from '../../runtime/streams/feeders/feeders.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('scenario/hold-spares');

@@ -10,7 +10,7 @@ import type { Runtime } from '../../runtime/app/index.ts';
 import { DiskStore } from '../../runtime/events/store/disk-store.ts';
 import { SqliteEngine } from '../../runtime/events/store/sqlite-engine.ts';
 import { StateTopic } from '../../runtime/pipelines/base/state/state-topic.ts';
-import { tableMemory } from '../../runtime/pipelines/streams/tables/table-memory.ts';
+import { tableMemory } from '../../runtime/streams/tables/table-memory.ts';
 import { eventually } from '../support/eventually.ts';
 import { filesWith } from '../support/marked-files.ts';
 import { start } from '../support/start-runtime.ts';

@@ -16,7 +16,7 @@ export interface ImportRule {
 }
 
 /** From the ground up: a room uses itself and the rooms before it, never those after it. core has the first four. */
-const ROOMS = ['kit', 'ensemble', 'client', 'events', 'pipelines', 'tables', 'app'] as const;
+const ROOMS = ['kit', 'ensemble', 'client', 'events', 'pipelines', 'streams', 'tables', 'app'] as const;
 type Room = (typeof ROOMS)[number];
 const DOORS = [
   'threadkeeper',
@@ -62,18 +62,22 @@ const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics dis
   /\s+/,
 );
 /** `*` stands for the files that lie directly in the group's folder. */
-const PIPELINE_FOLDERS = grouped({
-  base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
-  'event-path':
-    'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts',
-  keys: '* unhandled key-streams',
-  tasks: '* tenants requests',
-  runs: 'decisions failed-runs.ts keep-times.ts outdated-labels.ts expiry run-engine.ts',
-  sink: '*',
-  streams: 'tables calls operators growth feeders inputs threads worker-side',
-  lifecycle: '*',
-  operations: 'reload reprocess notices keys time backfill maintenance',
-});
+const PIPELINE_FOLDERS = [
+  ...grouped({
+    'pipelines/base': 'plugins schemas pipeline-status.ts memory effects topics handler config state',
+    'pipelines/event-path':
+      'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts',
+    'pipelines/keys': '* unhandled key-streams',
+    'pipelines/tasks': '* tenants requests',
+    'pipelines/runs': 'decisions failed-runs.ts keep-times.ts outdated-labels.ts expiry run-engine.ts',
+    'pipelines/sink': '*',
+    streams: 'tables calls operators growth feeders inputs threads worker-side',
+    'pipelines/lifecycle': '*',
+    'pipelines/operations': 'reload reprocess notices keys time',
+  }),
+  'streams/backfill',
+  'pipelines/operations/maintenance',
+];
 const APP_FOLDERS = grouped({
   config: 'access zoo-cfg * live',
   data: 'directory backup continuous-backup',
@@ -105,9 +109,12 @@ function tool(name: string): ImportRule {
 /** Pipelines run over any propagator, so they know nothing of the log. */
 const PIPELINES: ImportRule = {
   ...runtime('pipelines'),
-  areas: [...events('store', ['shared', 'registry']).areas, 'runtime/pipelines/'],
+  areas: events('store', ['shared', 'registry']).areas,
 };
-const PIPELINE_RULES = inOrder(PIPELINES, PIPELINE_FOLDERS);
+const PIPELINE_RULES = [
+  ...inOrder({ ...PIPELINES, from: 'runtime/' }, PIPELINE_FOLDERS).slice(0, -1),
+  { ...PIPELINES, areas: [...PIPELINES.areas, 'runtime/pipelines/', 'runtime/streams/'] },
+];
 const APP_RULES = inOrder(runtime('app'), APP_FOLDERS);
 
 /** Lets one file of the app import more than its folder may. */
@@ -118,7 +125,7 @@ function appFile(name: string, ...more: string[]): ImportRule {
 }
 
 function pipelinesFile(name: string, ...more: string[]): ImportRule {
-  const from = `runtime/pipelines/${name}`;
+  const from = `runtime/${name}`;
   const rule = PIPELINE_RULES.find((candidate) => isWithin(from, candidate.from)) ?? PIPELINES;
   return { ...rule, from, areas: [...rule.areas, ...more] };
 }
@@ -256,7 +263,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   { ...core('core/events/', ...upTo('client', 'core')), from: 'core/compat/' },
   { from: 'plugins/compat/', areas: [...RUNS, ...OF_OPERATORS, 'plugins/'], packages: ['rxjs'], node: true },
   // They make steps of the rc file's operators.
-  pipelinesFile('base/config/compiled-operators.ts', 'plugins/streams/rc/'),
+  pipelinesFile('pipelines/base/config/compiled-operators.ts', 'plugins/streams/rc/'),
   pipelinesFile('streams/operators/links.ts', 'plugins/streams/rc/'),
   ...PIPELINE_RULES,
   runtime('tables'),

@@ -6,10 +6,10 @@ import type { NameProblem } from '../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../core/events/plan/pools.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
+import type { PoolFeederAccess } from '../../streams/feeders/host.ts';
+import type { StoredCopy } from '../../streams/inputs/old-merged-topic.ts';
 import type { CheckedConfig } from '../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../base/config/pipeline-config.ts';
-import type { PoolFeederAccess } from '../streams/feeders/host.ts';
-import type { StoredCopy } from '../streams/inputs/old-merged-topic.ts';
 import type { Pipeline } from './pipeline.ts';
 
 /** `separation`: the reload with which a reprocess ends a merge that its definition no longer needs. */

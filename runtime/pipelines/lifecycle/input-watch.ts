@@ -7,9 +7,9 @@
 import { RemovedOffsets } from '../../../core/events/progress/removed-offsets.ts';
 import { type PartitionProgress, UnmergedMarks } from '../../../core/events/progress/unmerged.ts';
 import { sumWork } from '../../../core/events/scheduling/work.ts';
+import type { MergeRun } from '../../streams/feeders/merge-run.ts';
+import { InputsTopic } from '../../streams/inputs/inputs-topic.ts';
 import type { PipelineStatus } from '../base/pipeline-status.ts';
-import type { MergeRun } from '../streams/feeders/merge-run.ts';
-import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { Pipeline } from './pipeline.ts';
 import type { BaseServices } from './services.ts';
 

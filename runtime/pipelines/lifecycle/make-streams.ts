@@ -9,6 +9,22 @@ import type { StepContext } from '../../../core/hooks/steps.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import type { NoticeBoard } from '../../events/shared/notice-board.ts';
 import type { Seams } from '../../events/shared/seams.ts';
+import type { AroundCall } from '../../streams/calls/call-slots.ts';
+import type { Feeders } from '../../streams/feeders/feeders.ts';
+import { PipelineHold } from '../../streams/feeders/hold.ts';
+import { withOutputRules } from '../../streams/feeders/merge-outputs.ts';
+import type { Merges } from '../../streams/feeders/merges.ts';
+import { Corrections, contextWith } from '../../streams/inputs/corrections.ts';
+import { feedSteps } from '../../streams/inputs/feed-steps.ts';
+import { InputsTopic } from '../../streams/inputs/inputs-topic.ts';
+import type { CopyServices } from '../../streams/inputs/old-merged-topic.ts';
+import type { DiscardsByPipeline } from '../../streams/operators/discards.ts';
+import { InputGaps } from '../../streams/operators/input-gaps.ts';
+import { followRetention } from '../../streams/operators/input-retention.ts';
+import { makeOperatorRunner } from '../../streams/operators/make-operator-runner.ts';
+import type { OperatorRunner } from '../../streams/operators/operator-runner.ts';
+import type { StepThreads } from '../../streams/operators/runner-parts.ts';
+import type { OperatorStates } from '../../streams/tables/operator-states.ts';
 import { type CheckedPipeline, stepThreadsOf } from '../base/config/check-pipelines.ts';
 import { checkMeeting } from '../base/config/merged-operators.ts';
 import type { GeneratorLease } from '../base/config/sharing.ts';
@@ -17,22 +33,6 @@ import type { Intake } from '../event-path/intake/intake.ts';
 import type { Limiters } from '../event-path/limiters.ts';
 import type { TimelineClock } from '../event-path/timeline-writer.ts';
 import type { Sink } from '../sink/sink.ts';
-import type { AroundCall } from '../streams/calls/call-slots.ts';
-import type { Feeders } from '../streams/feeders/feeders.ts';
-import { PipelineHold } from '../streams/feeders/hold.ts';
-import { withOutputRules } from '../streams/feeders/merge-outputs.ts';
-import type { Merges } from '../streams/feeders/merges.ts';
-import { Corrections, contextWith } from '../streams/inputs/corrections.ts';
-import { feedSteps } from '../streams/inputs/feed-steps.ts';
-import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
-import type { CopyServices } from '../streams/inputs/old-merged-topic.ts';
-import type { DiscardsByPipeline } from '../streams/operators/discards.ts';
-import { InputGaps } from '../streams/operators/input-gaps.ts';
-import { followRetention } from '../streams/operators/input-retention.ts';
-import { makeOperatorRunner } from '../streams/operators/make-operator-runner.ts';
-import type { OperatorRunner } from '../streams/operators/operator-runner.ts';
-import type { StepThreads } from '../streams/operators/runner-parts.ts';
-import type { OperatorStates } from '../streams/tables/operator-states.ts';
 import type { SinkStage } from './pipeline.ts';
 import { replayClockOf } from './round-time.ts';
 import type { Rounds } from './rounds.ts';
@@ -132,7 +132,7 @@ export async function makeStreamRunner(
   const own = { ...context, ...ofCorrections, mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };
   const wanted =
     stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
-      ? (await import('../streams/threads/step-threads.ts')).threadsFor(
+      ? (await import('../../streams/threads/step-threads.ts')).threadsFor(
           { checked, intake, context: own, corrections },
           services,
         )
@@ -207,7 +207,7 @@ export async function growthOf(
   const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
   if (!hasChangeLog || !subscription.hasAssignments || topic.propagator.bounds === undefined) return null;
   // The topic of a merge never grows, but the deploy that begins the merge has tables to join.
-  const { StateGrowth } = await import('../streams/growth/state-growth.ts');
+  const { StateGrowth } = await import('../../streams/growth/state-growth.ts');
   const part = `growth${services.sharing === null ? '' : `@${services.sharing.process}`}`;
   const writer = writerOf(config.storedName, services, { part, subscription });
   const round = services.rounds.of(config.storedName) ?? null;

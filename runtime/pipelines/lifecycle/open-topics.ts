@@ -10,6 +10,7 @@ import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { SplitRequest } from '../../../core/hooks/split-change-log.ts';
 import type { EventLogAccess, HealthReport, StepContext } from '../../../core/hooks/steps.ts';
 import { ErasedEvents } from '../../events/shared/erased-events.ts';
+import { InputsTopic } from '../../streams/inputs/inputs-topic.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
@@ -17,7 +18,6 @@ import {
   makeStep,
 } from '../base/config/check-pipelines.ts';
 import { Topic } from '../base/topics/topic.ts';
-import { InputsTopic } from '../streams/inputs/inputs-topic.ts';
 import type { PipelineServices } from './make-pipeline.ts';
 import { type BaseServices, contextOf, logsFor, type StepServices } from './services.ts';
 import { reportTopicProblems, type TopicProblem } from './topic-problems.ts';

@@ -2,11 +2,11 @@
 
 import { upstreamOf } from '../../../core/events/plan/upstream.ts';
 import { timeOfRound } from '../../../core/events/reprocess/round.ts';
+import type { Feeders } from '../../streams/feeders/feeders.ts';
+import type { Merges } from '../../streams/feeders/merges.ts';
+import { ReplayClock } from '../../streams/operators/replay-clock.ts';
 import type { PipelineConfig } from '../base/config/pipeline-config.ts';
 import type { Topics } from '../base/topics/topics.ts';
-import type { Feeders } from '../streams/feeders/feeders.ts';
-import type { Merges } from '../streams/feeders/merges.ts';
-import { ReplayClock } from '../streams/operators/replay-clock.ts';
 import type { Rounds } from './rounds.ts';
 
 interface RoundServices {

@@ -22,6 +22,8 @@ import { periodicChecks } from '../../kit/periodic-checks.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { SharedTurns } from '../../kit/take-turn.ts';
+import { type AskOthers, Feeders } from '../../streams/feeders/feeders.ts';
+import { Merges } from '../../streams/feeders/merges.ts';
 import type { CheckedConfig, WrapHandler } from '../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../base/config/pipeline-config.ts';
 import type { GeneratorLease, SharingNames } from '../base/config/sharing.ts';
@@ -37,8 +39,6 @@ import { Limiters } from '../event-path/limiters.ts';
 import { untilHome } from '../keys/kept-records.ts';
 import { BlockWatch } from '../sink/block-watch.ts';
 import { Requests, type RunningEvents } from '../sink/requests.ts';
-import { type AskOthers, Feeders } from '../streams/feeders/feeders.ts';
-import { Merges } from '../streams/feeders/merges.ts';
 import { Advances } from './advances.ts';
 import {
   type CatalogAccess,
@@ -135,7 +135,7 @@ export class RunningPipelines {
   readonly ended = sharedAbort();
   /** Ends all waiting. */
   readonly closing = sharedAbort();
-  /** operations/backfill sets it. */
+  /** runtime/streams/backfill sets it. */
   backfillSignsOf: (pipeline: string) => HealthSigns = () => ({});
   /** Undefined until a configuration has a definition. */
   converter: Converter | undefined;

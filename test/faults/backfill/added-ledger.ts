@@ -3,7 +3,7 @@
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { KeptRecords } from '../../../runtime/pipelines/keys/kept-records.ts';
-import { OperatorRunner } from '../../../runtime/pipelines/streams/operators/operator-runner.ts';
+import { OperatorRunner } from '../../../runtime/streams/operators/operator-runner.ts';
 import { add, numbers, SUM, TEN_SECONDS } from '../../scenario/streams/support.ts';
 import { start } from '../../support/start-runtime.ts';
 import { unchecked } from '../../support/unchecked.ts';

@@ -2,7 +2,7 @@
 
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
-import { OperatorRunner } from '../../../runtime/pipelines/streams/operators/operator-runner.ts';
+import { OperatorRunner } from '../../../runtime/streams/operators/operator-runner.ts';
 import { add, at, numbers, SUM, TEN_SECONDS } from '../../scenario/streams/support.ts';
 import { start } from '../../support/start-runtime.ts';
 import { assert } from '../../support/suite.ts';

@@ -3,7 +3,7 @@
 import { writeSync } from 'node:fs';
 import type { Plugin, TopicDefinition } from 'threadkeeper/plugin';
 import { messageOf } from '../../../core/kit/errors.ts';
-import { tableMemory } from '../../../runtime/pipelines/streams/tables/table-memory.ts';
+import { tableMemory } from '../../../runtime/streams/tables/table-memory.ts';
 import { importEntry } from '../../support/releases.ts';
 
 const [root = '', json = ''] = process.argv.slice(2);

@@ -10,7 +10,7 @@ import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { testTopology } from '../../../runtime/app/testing.ts';
 import { moduleUrl } from '../../../runtime/kit/own-files.ts';
-import { OperatorRunner } from '../../../runtime/pipelines/streams/operators/operator-runner.ts';
+import { OperatorRunner } from '../../../runtime/streams/operators/operator-runner.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { unchecked } from '../../support/unchecked.ts';

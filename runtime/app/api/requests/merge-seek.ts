@@ -3,7 +3,7 @@
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import type { GroupSummary } from '../../../events/topics.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
-import type { InputsTopic } from '../../../pipelines/streams/inputs/inputs-topic.ts';
+import type { InputsTopic } from '../../../streams/inputs/inputs-topic.ts';
 
 function mergingOf(pipelines: Pipelines, topic: string) {
   const config = pipelines.isUnstored(topic) ? pipelines.declared.find((one) => one.topic === topic) : undefined;

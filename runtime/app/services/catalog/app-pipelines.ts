@@ -7,7 +7,7 @@ import { type PoolFacts, type Replier, readersOf } from '../../../../core/events
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { PoolAccess, RequestRedrive } from '../../../pipelines/lifecycle/catalog-access.ts';
-import type { DescribedFeeders, LiveFeeders } from '../../../pipelines/streams/feeders/host.ts';
+import type { DescribedFeeders, LiveFeeders } from '../../../streams/feeders/host.ts';
 import { ConfigHistory } from '../../config/live/config-history.ts';
 import { livePipelines } from './absent-pipelines.ts';
 import { type AwaitedTopics, listAwaited } from './awaited-topics.ts';

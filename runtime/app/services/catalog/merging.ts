@@ -16,7 +16,7 @@ import { jsonIn } from '../../../events/shared/znodes.ts';
 import { needsMerge, withMergedOperators, withOnePartition } from '../../../pipelines/base/config/merged-operators.ts';
 import type { Config, PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
-import { type Placement, placementPath } from '../../../pipelines/streams/growth/placement.ts';
+import { type Placement, placementPath } from '../../../streams/growth/placement.ts';
 import { livePipelines } from './absent-pipelines.ts';
 import { readPartitionCounts } from './partition-counts.ts';
 

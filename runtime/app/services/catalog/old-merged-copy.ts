@@ -3,7 +3,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
 import type { TopicPlace } from '../../../../core/events/plan/catalog.ts';
-import type { StoredCopy } from '../../../pipelines/streams/inputs/old-merged-topic.ts';
+import type { StoredCopy } from '../../../streams/inputs/old-merged-topic.ts';
 import { leftEventsIn } from './old-left-events.ts';
 import type { StoredTopics } from './stored-topics.ts';
 

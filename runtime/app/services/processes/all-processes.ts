@@ -32,8 +32,8 @@ import type {
   WritePause,
 } from '../../../pipelines/operations/reprocess/other-processes.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
-import type { FeederRequest } from '../../../pipelines/streams/feeders/feeder-reports.ts';
-import type { DescribedFeeders } from '../../../pipelines/streams/feeders/host.ts';
+import type { FeederRequest } from '../../../streams/feeders/feeder-reports.ts';
+import type { DescribedFeeders } from '../../../streams/feeders/host.ts';
 import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';

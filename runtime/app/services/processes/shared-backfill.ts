@@ -4,7 +4,7 @@ import type { BackfillOptions, BackfillReport } from '../../../../core/events/ba
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { splitTableName } from '../../../../core/kit/table-names.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
-import { Refusal } from '../../../pipelines/operations/backfill/request.ts';
+import { Refusal } from '../../../streams/backfill/request.ts';
 import type { PipelinesHost } from '../health/pipelines-host.ts';
 import type { ProcessCalls, Reply } from './process-calls.ts';
 import type { SharedLetters } from './shared-letters.ts';

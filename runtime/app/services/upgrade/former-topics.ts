@@ -12,9 +12,9 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import type { CheckedPipeline } from '../../../pipelines/base/config/check-pipelines.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
-import { type Placement, placementPath } from '../../../pipelines/streams/growth/placement.ts';
-import { deleteCopy, hasFilledCopy, needsCopy } from '../../../pipelines/streams/inputs/old-merged-topic.ts';
-import type { FoundPosition } from '../../../pipelines/streams/inputs/stored-position.ts';
+import { type Placement, placementPath } from '../../../streams/growth/placement.ts';
+import { deleteCopy, hasFilledCopy, needsCopy } from '../../../streams/inputs/old-merged-topic.ts';
+import type { FoundPosition } from '../../../streams/inputs/stored-position.ts';
 import { storedCopyOf } from '../catalog/old-merged-copy.ts';
 import type { Upgrade, UpgradeStep } from './step.ts';
 

@@ -41,6 +41,7 @@ import { ERASED_EVENT } from '../../../events/shared/erased-events.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
+import { Corrections } from '../../../streams/inputs/corrections.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { scanKeys } from '../../base/state/scan-keys.ts';
@@ -51,7 +52,6 @@ import type { PipelineServices } from '../../lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../lifecycle/pipeline.ts';
 import type { TableAccess } from '../../lifecycle/table-access.ts';
 import type { Sink } from '../../sink/sink.ts';
-import { Corrections } from '../../streams/inputs/corrections.ts';
 import { eraseEmptied, leftUnderKeys } from './erase-other-keys.ts';
 
 export interface EraseIntent extends SelectedKeys {

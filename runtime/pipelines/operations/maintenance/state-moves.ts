@@ -2,17 +2,17 @@
 
 import type { Growth } from '../../../../core/events/operators/growth-plan.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
-import type { PausableWrites } from '../../base/topics/pausable-writes.ts';
-import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import {
   hasClock,
   hasEntries,
   placedOperatorsOf,
   refusalOf,
   refusalOfWaiting,
-} from '../../streams/growth/obstacles.ts';
-import type { OpenGrowth } from '../../streams/growth/placement.ts';
-import { LOOK_MS, type StateGrowth } from '../../streams/growth/state-growth.ts';
+} from '../../../streams/growth/obstacles.ts';
+import type { OpenGrowth } from '../../../streams/growth/placement.ts';
+import { LOOK_MS, type StateGrowth } from '../../../streams/growth/state-growth.ts';
+import type { PausableWrites } from '../../base/topics/pausable-writes.ts';
+import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { MOVING_STATE, type OtherProcesses } from '../reprocess/other-processes.ts';
 import { untilWritesEnd } from './write-pause.ts';
 

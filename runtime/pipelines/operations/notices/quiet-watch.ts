@@ -7,10 +7,10 @@
 import { quietPartitions, waitsForEvents } from '../../../../core/events/notices/quiet-partitions.ts';
 import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
+import { type Watermarks, watermarksOf } from '../../../streams/feeders/feeder-reports.ts';
 import type { HoldView } from '../../base/handler/handler-runner.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import type { Sink } from '../../sink/sink.ts';
-import { type Watermarks, watermarksOf } from '../../streams/feeders/feeder-reports.ts';
 
 const ASKS = { delayMs: 10_000, maxDelayMs: 600_000 };
 

@@ -8,11 +8,11 @@ import { mergedOffsets, mergePositionIn } from '../../../../core/events/groups/m
 import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
+import { finishedPartitions } from '../../../streams/feeders/feeder-reports.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { Pipeline } from '../../lifecycle/pipeline.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
-import { finishedPartitions } from '../../streams/feeders/feeder-reports.ts';
 
 /** What is read again of one topic, by partition. */
 interface Span {

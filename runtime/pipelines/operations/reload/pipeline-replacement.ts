@@ -15,6 +15,7 @@ import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { PipelineChange, Stage } from '../../../../core/events/plan/plan.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
+import type { OperatorStates } from '../../../streams/tables/operator-states.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { LettersTopic } from '../../event-path/dead-letters/dead-letters.ts';
@@ -28,7 +29,6 @@ import {
 } from '../../lifecycle/make-pipeline.ts';
 import type { Pipeline, Stages } from '../../lifecycle/pipeline.ts';
 import { logsFor } from '../../lifecycle/services.ts';
-import type { OperatorStates } from '../../streams/tables/operator-states.ts';
 import { isSameChain, lostState } from './operator-changes.ts';
 
 interface ReplacementOptions {

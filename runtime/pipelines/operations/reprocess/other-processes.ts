@@ -3,8 +3,8 @@
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { DueCount } from '../../../../core/events/reprocess/advance.ts';
 import type { Progress, ProgressRequest } from '../../../../core/events/scheduling/progress.ts';
+import type { Closing } from '../../../streams/operators/time-orders.ts';
 import type { LetterCounts } from '../../event-path/dead-letters/dead-letters.ts';
-import type { Closing } from '../../streams/operators/time-orders.ts';
 
 export interface StopRequest {
   readonly pipeline: string;

@@ -5,9 +5,9 @@ import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-
 import type { LaterPipelines } from '../../../../core/events/reprocess/later-pipelines.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
+import { eventsBetween } from '../../../streams/feeders/merge-input.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
-import { eventsBetween } from '../../streams/feeders/merge-input.ts';
 import {
   checkNoLaterState,
   countLateWarning,

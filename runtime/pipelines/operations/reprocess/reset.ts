@@ -16,6 +16,7 @@ import type { TopicBounds } from '../../../../core/hooks/merge-access.ts';
 import type { TopicRewind } from '../../../../core/hooks/topic-rewind.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
+import type { FoundPosition } from '../../../streams/inputs/stored-position.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
@@ -24,7 +25,6 @@ import type { Topic } from '../../base/topics/topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { ROUNDS_PATH, type Rounds, type StoredRound } from '../../lifecycle/rounds.ts';
 import type { BaseServices, WriterServices } from '../../lifecycle/services.ts';
-import type { FoundPosition } from '../../streams/inputs/stored-position.ts';
 
 const FOUND_MAX = 100_000;
 const COMMIT_MAX = 500;

@@ -2,8 +2,8 @@
 
 import { FIRST_ROUND } from '../../../../core/events/reprocess/round.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
+import type { Closing } from '../../../streams/operators/time-orders.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
-import type { Closing } from '../../streams/operators/time-orders.ts';
 import type { ClosingRequest, OtherProcesses } from '../reprocess/other-processes.ts';
 
 const LOOKS = { delayMs: 5, maxDelayMs: 500 };

@@ -3,9 +3,9 @@
 import { type AdvanceReport, type DueCount, sumOfDue } from '../../../../core/events/reprocess/advance.ts';
 import { FIRST_ROUND } from '../../../../core/events/reprocess/round.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import type { Closing } from '../../../streams/operators/time-orders.ts';
 import type { Advance } from '../../lifecycle/advances.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
-import type { Closing } from '../../streams/operators/time-orders.ts';
 import type { ClosingRequest, DueRequest, OtherProcesses } from '../reprocess/other-processes.ts';
 import { closeOwn, pausedError, untilClosed } from './closing.ts';
 import { RoundSteps, untilDone } from './round-steps.ts';

@@ -9,7 +9,7 @@ import { OUTPUTS_MAX } from '../../../../core/hooks/operator-host.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
 import window from '../../../../plugins/operators/window/index.ts';
 import { testTopology } from '../../../../runtime/app/testing.ts';
-import { hostOf } from '../../../../runtime/pipelines/streams/operators/links.ts';
+import { hostOf } from '../../../../runtime/streams/operators/links.ts';
 import { operatorBench, second } from '../../../support/operator-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';
 

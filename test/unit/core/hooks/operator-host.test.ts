@@ -2,7 +2,7 @@ import { type CloudEvent, completeEvent } from '../../../../core/events/envelope
 import { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Operator, OperatorOutput } from '../../../../core/hooks/operator.ts';
 import { type CompleteOutput, OperatorError, OUTPUTS_MAX } from '../../../../core/hooks/operator-host.ts';
-import { hostOf } from '../../../../runtime/pipelines/streams/operators/links.ts';
+import { hostOf } from '../../../../runtime/streams/operators/links.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const chain = suite('hooks/operator-host');

@@ -1,6 +1,6 @@
 import { MemoryBudget } from '../../../../core/kit/memory-budget.ts';
 import { generationsOf, heapLimitOf } from '../../../../runtime/kit/thread-memory.ts';
-import { cacheBytesIn } from '../../../../runtime/pipelines/streams/tables/table-memory.ts';
+import { cacheBytesIn } from '../../../../runtime/streams/tables/table-memory.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { sweptBudget } from '../../../support/swept-budget.ts';
 

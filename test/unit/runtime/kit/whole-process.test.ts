@@ -21,7 +21,7 @@ const EXEMPT = {
     'runtime/kit/code-cache.ts',
     'runtime/ensemble/replica/replica-life.ts',
     'runtime/pipelines/base/handler/handler-thread.ts',
-    'runtime/pipelines/streams/worker-side/steps-thread.ts',
+    'runtime/streams/worker-side/steps-thread.ts',
   ],
 };
 

@@ -9,8 +9,8 @@ import { stateEvent } from '../../../../../core/events/operators/state-log.ts';
 import { StateTable } from '../../../../../core/events/operators/state-table.ts';
 import type { Operator } from '../../../../../core/hooks/operator.ts';
 import { systemClock } from '../../../../../runtime/events/shared/seams.ts';
-import { EntryErase } from '../../../../../runtime/pipelines/streams/operators/entry-erase.ts';
-import { hostOf } from '../../../../../runtime/pipelines/streams/operators/links.ts';
+import { EntryErase } from '../../../../../runtime/streams/operators/entry-erase.ts';
+import { hostOf } from '../../../../../runtime/streams/operators/links.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('shared entries');

@@ -5,7 +5,7 @@ import { streamResponseOf } from '../../../../../../runtime/app/calls/operations
 import { type PathOptions, PathRig } from '../../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
-const t = suite('runtime/pipelines/streams');
+const t = suite('runtime/pipelines/keys/key-streams');
 t.after.each(() => PathRig.closeAll());
 const HOUR = 3_600_000;
 const NEVER = new AbortController().signal;

@@ -1,0 +1,329 @@
+/**
+ * Reads one input of a merge in pieces, and says when events are missing from it. Its partitions are read side by side.
+ */
+
+import { type CloudEvent, keyOf, UndecodedEvent } from '../../../core/events/envelope/envelope.ts';
+import {
+  type FoundPosition,
+  type InputPosition,
+  placesOf,
+  withPlaces,
+} from '../../../core/events/groups/merge-position.ts';
+import { type GroupPosition, isSettled } from '../../../core/events/groups/offset-tracker.ts';
+import { SkippedRanges } from '../../../core/events/progress/removed-offsets.ts';
+import { UnreadRecord } from '../../../core/events/records/unread-record.ts';
+import {
+  type Clearance,
+  dueTimesOf,
+  emptyStandIn,
+  type InputQueue,
+  type OrderedInput,
+  type StoredInput,
+  timedRowOf,
+  withUnreadable,
+} from '../../../core/events/time/merge-order.ts';
+import { MergeQueue } from '../../../core/events/time/merge-queue.ts';
+import { RowTimes } from '../../../core/events/time/row-times.ts';
+import { DEFAULT_AHEAD_MS } from '../../../core/hooks/keyed-operators.ts';
+import type { MergedInput, TopicBounds } from '../../../core/hooks/merge-access.ts';
+import { firstStoredMs } from '../../../core/hooks/topic-rewind.ts';
+import { SerialQueues } from '../../../core/kit/serial-queue.ts';
+import type { Seams } from '../../events/shared/seams.ts';
+import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
+import type { Topic } from '../../pipelines/base/topics/topic.ts';
+import type { Topics } from '../../pipelines/base/topics/topics.ts';
+
+/** The event log is read ahead one piece at a time. It responds at once, and decoding all pieces in one turn would block the thread. */
+const BROKER_READS_MAX = 8;
+/** So many events are decoded at once. */
+const SLICE_EVENTS = 256;
+
+interface InputOptions {
+  readonly stored: InputPosition | undefined;
+  /** Where the merge continues in a topic that `events move` has copied. */
+  readonly findMoved: (topicId: string) => Promise<FoundPosition | null>;
+  /** The merge skips what this group has handled. */
+  readonly group: string | null;
+  /** The first offset of a partition that it may not read yet. It never falls. Default: none. */
+  readonly limitOf?: ((partition: number) => number) | undefined;
+  readonly topics: Topics;
+  readonly seams: Seams;
+  readonly onMore: () => void;
+  readonly signal: AbortSignal;
+}
+
+interface Piece {
+  readonly events: readonly StoredInput[];
+  readonly next: number;
+}
+
+export function boundsOf({ name, propagator }: Topic): TopicBounds {
+  if (propagator.bounds === undefined) throw new Error(`merge needs topic ${name} on log or kafka`);
+  return propagator.bounds;
+}
+
+/** About how many events a topic has left. @param firsts  by partition, like the ends */
+export async function eventsBetween(
+  bounds: TopicBounds,
+  firsts: readonly number[],
+  ends: readonly number[],
+  signal: AbortSignal,
+): Promise<number> {
+  const countOf = async (end: number, partition: number, first = firsts[partition] ?? 0): Promise<number> =>
+    (await bounds.countFrom?.(partition, first, signal)) ?? Math.max(0, end - first);
+  const counts = await Promise.all(ends.map((end, partition) => countOf(end, partition)));
+  return counts.reduce((sum, count) => sum + count, 0);
+}
+
+export class MergeInput implements OrderedInput {
+  readonly name: string;
+  queues: InputQueue[] = [];
+  readonly standIns: InputQueue[] | null;
+  readonly rowTimes = new WeakMap<InputQueue, RowTimes>();
+  clearance: Clearance | null = null;
+  readonly removed = new SkippedRanges();
+  readonly #input: MergedInput;
+  readonly #options: InputOptions;
+  /** The reads that nothing waits for yet. They never reject. */
+  readonly #ahead = new Map<InputQueue, Promise<void>>();
+  readonly #reads = new SerialQueues<number>();
+  #topicId: string | undefined;
+  /** Where it has begun, by partition. */
+  #begun: readonly GroupPosition[] = [];
+  #watched: Topic | null = null;
+  /** How many partitions that had at the last look. */
+  #partitions = Infinity;
+  /** Null once its offsets are known. */
+  #group: string | null;
+
+  constructor(input: MergedInput, options: InputOptions) {
+    this.name = input.topic;
+    this.#input = input;
+    this.#options = options;
+    this.#group = options.group;
+    this.#topicId = options.stored?.topicId;
+    this.#beginAt(options.stored);
+    this.standIns = input.isTable ? [] : null;
+  }
+
+  get position(): InputPosition {
+    const places = this.queues.map(({ partition, next }) => ({
+      offset: next,
+      ahead: this.#begun[partition]?.ahead ?? [],
+    }));
+    return withPlaces({ topic: this.name, topicId: this.topicId }, places);
+  }
+
+  /** Whether it is on this app's event log, which announces the events of all writers. */
+  get isLocal(): boolean {
+    return this.#watched !== null && this.#watched.propagator.external === undefined;
+  }
+
+  get topicId(): string {
+    return this.#topicId ?? '';
+  }
+
+  #beginAt(position: InputPosition | undefined): void {
+    this.#begun = position === undefined ? [] : placesOf(position);
+    this.queues = this.#begun.map(({ offset }, partition) => new MergeQueue(partition, offset));
+  }
+
+  /** Finds out where the partitions end now. */
+  async look(): Promise<void> {
+    const { signal } = this.#options;
+    await this.untilRead();
+    const bounds = boundsOf(this.#topic());
+    const { topicId, ends } = await bounds.extent(signal);
+    // A watch misses the partitions that are added.
+    if (this.isLocal && ends.length > this.#partitions) bounds.watch(this.#options.onMore, signal);
+    this.#partitions = ends.length;
+    if (topicId !== this.#topicId) await this.#switchTo(topicId);
+    if (this.#group !== null) await this.#skipHandled(this.#group);
+    for (const [partition, end] of ends.entries()) {
+      const queue =
+        this.queues[partition] ?? new MergeQueue(partition, Math.min(end, await bounds.startOf(partition, signal)));
+      this.queues[partition] = queue;
+      queue.end = Math.min(end, this.#options.limitOf?.(partition) ?? end);
+      if (this.standIns !== null) this.standIns[partition] ??= emptyStandIn(partition);
+      if (queue.next <= end) continue;
+      this.#warn(`partition ${partition} now ends at offset ${end}, before ${queue.next}, so it continues there`);
+      queue.seek(end);
+      this.rowTimes.delete(queue);
+      this.standIns?.[partition]?.take();
+    }
+  }
+
+  /** @returns false if the next events are not visible yet */
+  async read(queue: InputQueue): Promise<boolean> {
+    const from = queue.readTo;
+    await this.#ahead.get(queue);
+    if (queue.readTo === from) await this.#readUntil(queue, 0);
+    return queue.readTo > from;
+  }
+
+  /** Finds the times of a table's next piece, and keeps no row. @returns like `read` */
+  async scan(queue: InputQueue): Promise<boolean> {
+    const [topic, { partition }, { signal }] = [this.#topic(), queue, this.#options];
+    const times = this.rowTimes.get(queue) ?? new RowTimes(queue.next);
+    this.rowTimes.set(queue, times);
+    const from = Math.max(times.scannedTo, queue.next);
+    for await (const { events, next } of scanOf(topic)(partition, from, signal)) {
+      times.add((await this.#timed(topic, partition, events)).map(timedRowOf), Math.max(from, next));
+      if (next > from) return true;
+    }
+    // Retention may have removed all that is left.
+    times.add([], Math.max(from, await boundsOf(topic).startOf(partition, signal)));
+    return times.scannedTo > from;
+  }
+
+  /** Begins to read, unless the queue has events of more than this size, or is at its end. */
+  readAhead(queue: InputQueue, bytes: number): void {
+    if (this.#ahead.has(queue) || queue.readTo >= queue.end || (!queue.isEmpty && queue.bytes >= bytes)) return;
+    const line = this.#watched?.propagator.external === undefined ? 0 : queue.partition % BROKER_READS_MAX;
+    // `read` meets a lasting error again, once the merge needs these events.
+    const reading = this.#reads.run(line, () => this.#readUntil(queue, bytes)).catch(() => {});
+    this.#ahead.set(
+      queue,
+      reading.then(() => void this.#ahead.delete(queue)),
+    );
+  }
+
+  /** Wait for it before you move a queue. */
+  async untilRead(): Promise<void> {
+    if (this.#ahead.size > 0) await Promise.all(this.#ahead.values());
+  }
+
+  /** It reads at least one piece. */
+  async #readUntil(queue: InputQueue, bytes: number): Promise<void> {
+    const { signal, seams } = this.#options;
+    const topic = this.#topic();
+    let from = queue.readTo;
+    for await (const piece of scanOf(topic)(queue.partition, from, signal)) {
+      await this.#add(topic, queue, piece);
+      if (isTurnOver(seams.clock)) await takeTurn(seams.clock);
+      if (queue.readTo === from || queue.bytes >= bytes) return;
+      // The limit has cut this piece. It may have risen by now, and the next piece would leave a gap.
+      if (queue.readTo < piece.next) return;
+      from = queue.readTo;
+    }
+    // Retention may have removed all that is left.
+    if (from < queue.end) await this.#add(topic, queue, { events: [], next: from });
+  }
+
+  async #add(topic: Topic, queue: InputQueue, piece: Piece): Promise<void> {
+    const { signal, seams } = this.#options;
+    const { partition, readTo: from } = queue;
+    const first = piece.events[0]?.offset ?? Infinity;
+    const start = first === from ? from : Math.min(first, await boundsOf(topic).startOf(partition, signal));
+    if (start > from) {
+      this.#warn(`retention removed offsets ${from} to ${start - 1} of partition ${partition} before they were merged`);
+      this.removed.add({ topic: this.name, partition, from, end: start });
+    }
+    const limit = this.#options.limitOf?.(partition) ?? Infinity;
+    const next = Math.max(from, start, Math.min(piece.next, limit));
+    const allowed = piece.next > limit ? piece.events.filter(({ offset }) => offset < limit) : piece.events;
+    const begun = this.#begun[partition];
+    const left = begun?.ahead.length ? allowed.filter(({ offset }) => !isSettled(begun, offset)) : allowed;
+    const events = await this.#timed(topic, partition, left);
+    queue.fill(events, dueTimesOf(events, seams.clock.now(), this.#input.aheadMs ?? DEFAULT_AHEAD_MS), next);
+  }
+
+  /** Reads the events as far as their order needs it. A piece has at least one stored batch, so the host gets in between (E374). */
+  async #timed(topic: Topic, partition: number, events: readonly StoredInput[]): Promise<readonly StoredInput[]> {
+    const { clock } = this.#options.seams;
+    const keepsBytes = this.#keepsBytes(topic);
+    const read = (one: StoredInput) =>
+      one instanceof UnreadRecord && !(keepsBytes && one.readHeaders()) ? one.decoded() : one;
+    const timed: StoredInput[] = [];
+    for (let at = 0; at < events.length; at += SLICE_EVENTS) {
+      if (at > 0 && isTurnOver(clock)) await takeTurn(clock);
+      const slice = this.#withStoredTimes(topic, partition, events.slice(at, at + SLICE_EVENTS).map(read));
+      timed.push(...this.#retimed(await decoded(topic, partition, slice)));
+    }
+    return timed;
+  }
+
+  /** Whether nothing here has to see the events. */
+  #keepsBytes({ schema }: Topic): boolean {
+    const { takesBytes = false, retime, timeOf, isReadable, replaysUntilMs, aheadMs } = this.#input;
+    return takesBytes && schema === null && (retime ?? timeOf ?? isReadable ?? replaysUntilMs ?? aheadMs) === undefined;
+  }
+
+  /** For a merge that stores its events. A record that fails its topic's schema becomes a dead letter. */
+  outputOf({ event, schemaFault, storedMs }: StoredInput): CloudEvent | UndecodedEvent {
+    return schemaFault === undefined ? this.#input.convert(event, storedMs) : new UndecodedEvent(event, schemaFault);
+  }
+
+  #withStoredTimes({ propagator }: Topic, partition: number, events: readonly StoredInput[]): readonly StoredInput[] {
+    const { replaysUntilMs, aheadMs } = this.#input;
+    // On Kafka, a sender with a fast clock also stamps its records with that.
+    const untilMs = aheadMs === undefined ? replaysUntilMs : this.#options.seams.clock.now();
+    if (untilMs === undefined) return events;
+    return events.map((one) => {
+      const storedMs = firstStoredMs({ ...one, partition }, propagator.rewind) ?? Infinity;
+      return storedMs <= untilMs ? { ...one, storedMs } : one;
+    });
+  }
+
+  #retimed(events: readonly StoredInput[]): readonly StoredInput[] {
+    const { retime, timeOf, isReadable } = this.#input;
+    if (timeOf !== undefined) return events.map((one) => withSortTime(one, timeOf));
+    if (retime === undefined) return isReadable === undefined ? events : withUnreadable(events, isReadable);
+    return events.map((one) => {
+      const event = one.schemaFault === undefined ? retime(one.event) : null;
+      return event === null ? { ...one, isUnreadable: true } : { ...one, event };
+    });
+  }
+
+  async #switchTo(topicId: string): Promise<void> {
+    const moved = await this.#options.findMoved(topicId);
+    if (moved === null && this.#topicId !== undefined) this.#warn('it was created again, so it is read from its start');
+    if (moved?.isOutdated)
+      this.#warn('it continues where it was at the last events move, so later events may come twice');
+    this.#beginAt(moved?.position);
+    this.standIns?.splice(0);
+    this.#topicId = topicId;
+  }
+
+  async #skipHandled(group: string): Promise<void> {
+    const offsets = (await this.#topic().propagator.rewind?.offsetsOf?.(group, this.#options.signal)) ?? [];
+    for (const [partition, offset] of offsets.entries())
+      if (offset > (this.queues[partition]?.next ?? -1)) this.queues[partition] = new MergeQueue(partition, offset);
+    this.#group = null;
+  }
+
+  /** A reload may open the topic again. */
+  #topic(): Topic {
+    const { topics, onMore, signal } = this.#options;
+    signal.throwIfAborted();
+    const topic = topics.named(this.name);
+    if (topic === this.#watched) return topic;
+    this.#watched = topic;
+    boundsOf(topic).watch(onMore, signal);
+    topic.listeners.add(onMore);
+    signal.addEventListener('abort', () => topic.listeners.delete(onMore), { once: true });
+    return topic;
+  }
+
+  #warn(text: string): void {
+    this.#options.seams.log.warn(`merge: topic ${this.name}: ${text}`);
+  }
+}
+
+function scanOf({ propagator }: Topic): Topic['propagator']['scanPartition'] {
+  return propagator.scanUnread() ?? propagator.scanPartition;
+}
+
+function withSortTime(one: StoredInput, timeOf: NonNullable<MergedInput['timeOf']>): StoredInput {
+  const sortTime = one.schemaFault === undefined ? timeOf(one.event) : null;
+  return sortTime === null ? { ...one, isUnreadable: true } : { ...one, sortTime };
+}
+
+async function decoded(
+  topic: Topic,
+  partition: number,
+  events: readonly StoredInput[],
+): Promise<readonly StoredInput[]> {
+  if (topic.schema === null) return events;
+  return await topic.read(events.map((one) => ({ ...one, topic: topic.name, partition, key: keyOf(one.event) })));
+}

@@ -1,0 +1,259 @@
+/**
+ * Applies one event or tick to a partition's state, completely or not at all, and adds its outputs to those of its batch.
+ *
+ *     savepoint ─▶ run the operators ─▶ accept: its outputs join the batch
+ *                                   └─▶ undo: the state returns to the savepoint, and its outputs are dropped
+ *
+ * A savepoint copies nothing. It is a position in each table's journal, which records every change with the old value.
+ *
+ * Only a large value needs more, because copying it for each event would cost too much. It is changed in place:
+ * - The large total of a `scan` is restored by adding the batch's earlier values again (steps/drafts.ts).
+ * - A large value of a user's operator has one snapshot for the whole batch, and not one for each event.
+ * `sharedValues` counts the times that this is not enough: a total could not be restored, or a second event has read a snapshot's value.
+ * An undo is then *inexact*. If the batch has applied earlier events, batch-run.ts undoes all of it.
+ *
+ * The savepoint covers a throw, and also what is decided after the call, such as a lack of room.
+ */
+
+import type { Delivery } from '../../../core/events/contracts.ts';
+import { keyOf } from '../../../core/events/envelope/envelope.ts';
+import { addCounts } from '../../../core/events/operators/discard-rate.ts';
+import { KeptBatch } from '../../../core/events/operators/kept-batch.ts';
+import type { PartitionState, Savepoints } from '../../../core/events/operators/partition-state.ts';
+import { StateFullError } from '../../../core/events/operators/state-table.ts';
+import { bytesOf } from '../../../core/events/operators/state-values.ts';
+import { UnclearStateError } from '../../../core/events/operators/unclear-state.ts';
+import type { Failure } from '../../../core/events/results/failure.ts';
+import { asRequest, type Reply } from '../../../core/events/results/reply.ts';
+import { placeOf } from '../../../core/events/results/set-aside.ts';
+import type { KeptValue } from '../../../core/events/state/kept-values.ts';
+import { replyTopicOf } from '../../../core/events/topics/names.ts';
+import { type CompleteOutput, OperatorError, type PlacedDiscard } from '../../../core/hooks/operator-host.ts';
+import { type BatchOutput, sizeOf } from './batch-output.ts';
+import type { StepParts } from './step-parts.ts';
+
+const NO_OUTPUTS: readonly CompleteOutput[] = [];
+const NOT_KEPT = { reason: 'dead-letter', message: 'its value cannot be kept' } as const;
+
+export interface ApplyOptions {
+  /** The timestamp of the input's record. */
+  readonly timeMs?: number | undefined;
+  readonly topicId?: string | undefined;
+  /** The input's reply id, if it is a request. */
+  readonly replyId?: string | undefined;
+  /** Absent for a tick. */
+  delivery?(): Delivery;
+  readonly state: PartitionState;
+  /** -1 for a tick. */
+  readonly offset: number;
+  readonly output: BatchOutput;
+  /** How many outputs and changed keys the batch may have. Infinity until it has applied an event. */
+  readonly roomMax: number;
+}
+
+/**
+ * Unless it is `applied`, it is undone:
+ * - `no room`: it has to begin the next batch.
+ * - `outage`: the state cannot be used now, so it waits.
+ * - `error`: it has failed. batch-run.ts decides who gives it up.
+ * - `waitsFor`: one of its results needs a target that is unavailable, so it runs again later.
+ */
+export type Applied = 'applied' | 'no room' | 'outage' | { readonly error: unknown } | { readonly waitsFor: Failure };
+
+export function hasThrown(applied: Applied): applied is { readonly error: unknown } {
+  return typeof applied !== 'string' && 'error' in applied;
+}
+
+/** Calls the operators for one event or tick. It may be called again after an undo. */
+export type Act = () => readonly CompleteOutput[];
+
+export class Applier {
+  readonly #parts: StepParts;
+  readonly #isDefinition: boolean;
+
+  constructor(parts: StepParts) {
+    this.#parts = parts;
+    this.#isDefinition = parts.chain.inner !== undefined;
+  }
+
+  apply(act: Act, options: ApplyOptions): Applied {
+    const { chain, states, misses, waitingResults } = this.#parts;
+    const { state, output } = options;
+    if (states.heldBecause !== null) return 'outage';
+    const savepoints = state.savepoints();
+    const { changedKeys: changedBefore, sharedValues: sharedBefore } = state;
+    // Forget earlier doubts: running this call again can only settle its own.
+    state.doubts.clear();
+    misses.count = 0;
+    try {
+      // The timeline shows each kept value, so no total may change in place.
+      const outputs = this.#isDefinition && this.#parts.hasTimeline() ? state.exactly(act) : act();
+      // A table has failed. An operator may have caught that error, but its outputs cannot be trusted.
+      if (state.failure !== null) throw state.failure;
+      // It is negative if the call has removed entries that the batch had added.
+      const changedKeys = state.changedKeys - changedBefore;
+      output.hasMoreDue ||= chain.hasMoreDue;
+      let hasFailedResult = false;
+      for (const { failure } of outputs) hasFailedResult ||= failure !== undefined;
+      const hasRoom = sizeOf(output) + outputs.length + changedKeys <= options.roomMax;
+      if (!hasRoom || (hasFailedResult && isInexact(state, sharedBefore)))
+        return this.#runFirst(act, options, savepoints);
+      const waitsFor = waitingResults.after(hasFailedResult ? outputs : NO_OUTPUTS, state, chain.hasMoreDue);
+      if (waitsFor !== null) {
+        this.#reject(act, options, savepoints);
+        return { waitsFor };
+      }
+      this.#accept(options, outputs, changedKeys);
+      return 'applied';
+    } catch (error) {
+      this.#reject(act, options, savepoints);
+      return this.#afterError(act, options, error);
+    }
+  }
+
+  /** Adds it to its batch, and ends its savepoint. @throws RangeError for an output without a destination, before it has added anything */
+  #accept(options: ApplyOptions, outputs: readonly CompleteOutput[], changedKeys: number): void {
+    const { state, offset, replyId, output } = options;
+    const { chain, misses, clocks } = this.#parts;
+    if (outputs.length > 0) this.#takeOutputs(outputs, options);
+    if (outputs.length > 0 || changedKeys > 0) output.states.set(state.partition, state);
+    if (replyId !== undefined && !outputs.some((one) => isPassed(one) || one.kept))
+      output.replies.push(filtered(replyId, outputs));
+    output.changedKeys += changedKeys;
+    output.withoutRow += misses.count;
+    addCounts(output.inputs, chain.inputs);
+    chain.steps.addCountsTo(output.stepCounts);
+    if (offset < 0 || chain.hasMoreDue) clocks?.onApplied(state, offset < 0 ? 'tick' : 'event', chain.hasMoreDue);
+    state.endEvent();
+    chain.lentRows.endEvent();
+  }
+
+  #takeOutputs(outputs: readonly CompleteOutput[], options: ApplyOptions): void {
+    const { state, offset, replyId, output } = options;
+    const { stage, to } = this.#parts;
+    let passes = false;
+    for (const one of outputs) passes ||= one.kept === undefined && isPassed(one);
+    if (passes && stage === null && to === null)
+      throw new RangeError('the output of the last operator has no destination: set a topic (to), or add a handler');
+    const firstPassed = output.passed.length;
+    // The first output that reaches the handler gets the reply, and so does the first kept value.
+    const request = replyId === undefined ? undefined : outputs.find(isPassed);
+    const keptRequest = replyId === undefined ? undefined : outputs.find(({ kept }) => kept !== undefined);
+    for (const one of outputs) {
+      if (one.kept !== undefined) this.#keep(one.kept, options, one === keptRequest ? replyId : undefined);
+      if (one.kept !== undefined && one.topic === null) continue;
+      const { event, topic, discard, failure } = one;
+      if (this.#isDefinition) output.bytes += bytesOf(event.data);
+      if (discard !== undefined) this.#noteDiscard(discard, one.letter, options);
+      // A result has failed alone. Its event counts, and batch-outcomes.ts gives the result up.
+      if (failure !== undefined) output.badResults.push({ ...failure, event, partition: state.partition, offset });
+      else if (discard === undefined || topic !== null)
+        this.#send(one, options, { replyId: one === request ? replyId : undefined, firstPassed });
+    }
+  }
+
+  #keep(kept: KeptValue, { state, offset, output }: ApplyOptions, replyId: string | undefined): void {
+    output.kept ??= new KeptBatch(this.#parts.hasTimeline() ? 'all' : 'winners');
+    const isKept = output.kept.add({ kept, partition: state.partition, offset });
+    if (replyId !== undefined) output.replies.push({ id: replyId, ...(!isKept && { error: NOT_KEPT }) });
+  }
+
+  #noteDiscard(discard: PlacedDiscard, letter: CompleteOutput['letter'], options: ApplyOptions): void {
+    const { state, offset, output } = options;
+    output.discards.push(discard);
+    if (letter !== undefined) {
+      const { event, steps, isInput } = letter;
+      const { at, cause, detail } = discard;
+      const place = isInput && options.delivery !== undefined ? placeOf(options.delivery()) : null;
+      output.setAside.push({ event, steps, at, cause, detail, partition: state.partition, offset, place });
+    }
+    if (offset >= 0) output.unhandled.add(`${state.partition}/${offset}`);
+  }
+
+  /** To its topic, or else to the handler. */
+  #send({ event, topic }: CompleteOutput, options: ApplyOptions, { replyId, firstPassed }: Sending): void {
+    const { stage, to, storedName } = this.#parts;
+    const { state, offset, timeMs, topicId, output } = options;
+    const { partition } = state;
+    const target = topic ?? (stage === null ? to : null);
+    if (target !== null) {
+      const own = replyId === undefined ? event : asRequest(event, replyTopicOf(storedName), replyId);
+      output.emitted.push({ topic: target, inputPartition: partition, event: own });
+      return;
+    }
+    const [key, outputIndex] = [keyOf(event), output.passed.length - firstPassed];
+    const delivery = { topic: this.#parts.topic, partition, offset, key, event, timeMs, topicId, outputIndex };
+    output.passed.push(replyId === undefined ? delivery : { ...delivery, replyId });
+  }
+
+  // A call that is undone
+
+  /** Undoes it. The hold has to learn that a tick has not happened. */
+  #reject(act: Act, { state, offset }: ApplyOptions, savepoints: Savepoints): void {
+    undo(act, state, savepoints);
+    if (offset < 0) this.#parts.clocks?.onApplied(state, 'tick', false);
+  }
+
+  /** Not every error is the fault of its event. */
+  #afterError(act: Act, options: ApplyOptions, error: unknown): Applied {
+    const { clocks, states, haltIfBug } = this.#parts;
+    if (error instanceof OperatorError) {
+      // Without the hold, windows may close and make room.
+      if (error.cause instanceof StateFullError && clocks?.giveWay(options.state)) return this.apply(act, options);
+      if (error.cause instanceof UnclearStateError) {
+        states.hold(error.message);
+        return 'outage';
+      }
+    }
+    return options.state.failure !== null || haltIfBug(error) ? 'outage' : { error };
+  }
+
+  /**
+   * Undoes it, so that it begins the next batch. If it already begins this one, it runs again `exactly`: every savepoint then restores
+   * large values too, whatever that costs.
+   */
+  #runFirst(act: Act, options: ApplyOptions, savepoints: Savepoints): Applied {
+    options.output.hasMoreDue = true;
+    undo(act, options.state, savepoints);
+    return options.roomMax === Infinity ? options.state.exactly(() => this.apply(act, options)) : 'no room';
+  }
+}
+
+interface Sending {
+  /** Set if this output carries the request on. */
+  readonly replyId: string | undefined;
+  /** How many events the handler had from the batch before this call. */
+  readonly firstPassed: number;
+}
+
+/**
+ * A snapshot of a large value may be older than this batch. Restoring it can also take back what earlier events have changed in
+ * place: such a change is a *doubt*. If there are any, the call is replayed to see which are its own, and the others are made again
+ * (kept-snapshots.ts).
+ */
+function undo(act: Act, state: PartitionState, savepoints: Savepoints): void {
+  state.undoTo(savepoints);
+  state.resolveDoubts(act);
+}
+
+/** Whether the call may have changed a large value in place, which the undo of one result does not restore. */
+function isInexact(state: PartitionState, sharedBefore: number): boolean {
+  return state.sharedValues > sharedBefore || !state.doubts.isEmpty;
+}
+
+function isPassed({ topic, discard, failure, kept }: CompleteOutput): boolean {
+  return topic === null && discard === undefined && failure === undefined && kept === undefined;
+}
+
+export function isOnlyKept({ topic, kept }: CompleteOutput): boolean {
+  return topic === null && kept !== undefined;
+}
+
+function filtered(id: string, outputs: readonly CompleteOutput[]): Reply {
+  const { discard } = outputs.find((one) => one.discard !== undefined) ?? {};
+  const message =
+    discard === undefined
+      ? 'the operators dropped it, kept it, or sent it to another topic'
+      : `operator ${discard.operator} discarded it (${discard.cause}): ${discard.detail}`;
+  return { id, error: { reason: 'filtered', message } };
+}

@@ -1,0 +1,126 @@
+/**
+ * Tells a stream's steps which events retention has removed before they were read (E970). The steps note that in the commit of the
+ * next events, so no later value lacks its mark.
+ *
+ * A reader meets a gap by itself, except for the one before its first event. So a znode has what each input lacked when the stream began
+ * to read it. A stream that was told where to begin, by `from: 'end'` or by a reprocess, lacks nothing.
+ */
+
+import type { MissedEvents } from '../../../core/events/backfill/missed-events.ts';
+import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
+import { setLimits } from '../../../core/events/operators/time-limits.ts';
+import { CATALOG_PATH } from '../../../core/events/plan/catalog.ts';
+import { fieldOf, inputsOf } from '../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import type { RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
+import type { Seams } from '../../events/shared/seams.ts';
+import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
+import { retry } from '../../kit/retry.ts';
+import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
+import { oldestMs } from '../../pipelines/base/topics/oldest-event.ts';
+import type { Topics } from '../../pipelines/base/topics/topics.ts';
+
+interface Gap extends MissedEvents {
+  readonly partition: number;
+}
+
+interface Starts {
+  /** A reprocess begins a new note. */
+  readonly round: string;
+  readonly topics: readonly string[];
+  readonly gaps: readonly Gap[];
+}
+
+interface InputGapsParts {
+  readonly config: PipelineConfig;
+  readonly round: string;
+  /** How much later than its storing an event's time may be. */
+  readonly aheadMs: number;
+  /** The last gap that its reader has met in each partition. */
+  readonly removed: () => readonly RemovedRange[];
+  readonly topics: Topics;
+  readonly znodes: Znodes;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+/** A reload keeps the reader. By then, retention may have moved on, and suggest a later time. */
+const KNOWN = new WeakMap<RemovedRange, Promise<Gap>>();
+
+export class InputGaps {
+  readonly #parts: InputGapsParts;
+  #atStart: readonly Gap[] = [];
+  #met: readonly Gap[] = [];
+
+  constructor(parts: InputGapsParts) {
+    this.#parts = parts;
+  }
+
+  /** Call it before the steps get an event. */
+  async open(): Promise<void> {
+    const { config, round, znodes, seams: time, signal } = this.#parts;
+    const path = `/threadkeeper/pipelines/${config.storedName}/input-gaps`;
+    const read = (at: string) => retry(() => znodes.read(at), { time, signal });
+    // In this order, because another process writes its note before it enters the stream in the catalog.
+    const hasRun = (await read(`${CATALOG_PATH}/${config.storedName}`)) !== null;
+    const stored = jsonIn((await read(path))?.data ?? null) as Starts | null | undefined;
+    const topics = isMergedDefinition(config) ? inputsOf(config) : [config.topic];
+    const isKnown = stored == null ? hasRun : stored.round < round;
+    const noted = stored == null || isKnown ? { round, topics: [], gaps: [] } : stored;
+    const added = topics.filter((topic) => !noted.topics.includes(topic));
+    const isTold = isKnown || (!isMergedDefinition(config) && fieldOf(config.propagator.options, 'from') === 'end');
+    const found = isTold ? [] : (await Promise.all(added.map((topic) => this.#gapsBefore(topic)))).flat();
+    const next: Starts = { ...noted, topics: [...noted.topics, ...added], gaps: [...noted.gaps, ...found] };
+    if (added.length > 0) await updateJson({ znodes, path, time, signal }, () => next);
+    this.#atStart = next.gaps;
+  }
+
+  /** Whether `update` or `tell` has anything to do. */
+  get hasAny(): boolean {
+    return this.#atStart.length > 0 || this.#parts.removed().length > 0;
+  }
+
+  /** It changes with each gap that the reader meets. */
+  get ends(): number {
+    return this.#parts.removed().reduce((sum, { end }) => sum + end, 0);
+  }
+
+  async update(): Promise<void> {
+    const gapOf = async ({ topic, partition, end }: RemovedRange): Promise<Gap> => {
+      return { topic, partition, untilMs: await this.#untilMsOf(topic, partition, end) };
+    };
+    this.#met = await Promise.all(this.#parts.removed().map((range) => KNOWN.getOrInsertComputed(range, gapOf)));
+  }
+
+  /** What the steps of this partition have missed, as of the last `update`. */
+  of(partition: number): readonly MissedEvents[] {
+    const isMerged = isMergedDefinition(this.#parts.config);
+    return [...this.#atStart, ...this.#met].flatMap(({ partition: own, ...missed }) =>
+      isMerged || own === partition ? missed : [],
+    );
+  }
+
+  /** Call it before each batch and tick. */
+  async tell(states: Iterable<PartitionState>): Promise<void> {
+    await this.update();
+    for (const state of states) setLimits(state, { missed: this.of(state.partition) });
+  }
+
+  async #gapsBefore(topic: string): Promise<readonly Gap[]> {
+    const { topics, seams: time, signal } = this.#parts;
+    const { rewind } = topics.named(topic).propagator;
+    const starts = rewind === undefined ? [] : await retry(() => rewind.offsetsAt('start', signal), { time, signal });
+    const gaps: Gap[] = [];
+    for (const [partition, start] of starts.entries())
+      if (start > 0)
+        gaps.push({ topic, partition, untilMs: await this.#untilMsOf(topic, partition, start), isStart: true });
+    return gaps;
+  }
+
+  /** The missed events were stored before the one at this offset. If that cannot be read, they were stored before now. */
+  async #untilMsOf(topic: string, partition: number, offset: number): Promise<number> {
+    const { topics, seams, aheadMs, signal } = this.#parts;
+    const storedMs = await oldestMs(topics.named(topic), { partition, offset }, signal).catch(() => null);
+    return Math.ceil((storedMs ?? seams.clock.now()) + aheadMs);
+  }
+}

@@ -1,0 +1,258 @@
+/**
+ * Runs batches through a pipeline's operators, and their output through its handler: a runner whose batches build on each
+ * other.
+ *
+ *     deliveries ─▶ by partition and offset ─▶ chain ─▶ handler, if any ─▶ one outcome: events, znodes, state changes
+ *                                               └─▶ if an operator throws: a separate outcome for that event
+ *
+ * One batch runs at a time, or on worker threads one for each partition. The next starts from its state without waiting for its commit.
+ * If that is refused, the state returns to the last commit, and the later batches run again.
+ *
+ * `batches.ts` turns the scheduler's ranges and events into a batch. It and `ticks.ts` give the work to `step-site.ts`, which runs the
+ * chain one step at a time through `applier.ts`.
+ * `batch-outcomes.ts` hands the output over, and `gathering.ts` says how many batches share a commit.
+ */
+
+import type { KeySelection } from '../../../core/events/envelope/key-selection.ts';
+import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
+import { loggedNames } from '../../../core/events/operators/state-log.ts';
+import type { NamePage, TableEdit, TableEntries } from '../../../core/events/operators/table-edit.ts';
+import { NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
+import { eventCount, type PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
+import type {
+  EntryKeyFinders,
+  HandlerRunner,
+  InspectedState,
+  InspectRequest,
+  RunnerLimits,
+  RunnerLoad,
+  RunSource,
+  StreamFacts,
+  StreamReport,
+  TickKind,
+} from '../../pipelines/base/handler/handler-runner.ts';
+import type { DoneOutcome, Outcome } from '../../pipelines/base/handler/outcome.ts';
+import type { OperatorStates } from '../tables/operator-states.ts';
+import { BatchOutcomes } from './batch-outcomes.ts';
+import { emptyOutput } from './batch-output.ts';
+import { Batches } from './batches.ts';
+import type { HeldClocks } from './held-clocks.ts';
+import { type RunnerParts, statesOf } from './runner-parts.ts';
+import { streamReportOf } from './stream-report.ts';
+import { TickGate } from './tick-gate.ts';
+import { Ticks } from './ticks.ts';
+import type { TimeOrders } from './time-orders.ts';
+
+export class OperatorRunner implements HandlerRunner {
+  readonly unit = 'batch';
+  readonly order = 'partition';
+  /** The limits are the handler's, so its stage applies them. */
+  readonly limits = NO_LIMITS;
+  readonly #parts: RunnerParts;
+  /** Only operators that act on time need the pause that a tick takes. */
+  readonly tick: HandlerRunner['tick'];
+  readonly ticker: Ticks;
+  readonly clocks: HeldClocks | null;
+  readonly #gate: TickGate;
+  readonly #outcomes: BatchOutcomes;
+  readonly #batches: Batches;
+  #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
+  /** The batches that run, and how many events each has. */
+  readonly #running = new Map<readonly PendingEvent[], number>();
+  readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
+
+  constructor(parts: RunnerParts) {
+    this.#parts = parts;
+    this.#gate = new TickGate(parts.subscription, parts.seams.clock, () =>
+      parts.isSourceDown(parts.clocks?.isIdling === true),
+    );
+    this.#outcomes = new BatchOutcomes(parts);
+    this.#batches = new Batches(parts, this.#outcomes);
+    const { clocks } = parts;
+    const ticks = new Ticks(parts, this.#outcomes, this.#gate);
+    const tick = (kind: TickKind = 'all') => this.#gate.during(() => (kind === 'all' ? ticks.all() : ticks.release()));
+    this.ticker = ticks;
+    this.clocks = clocks;
+    this.tick = !parts.chain.ticks ? undefined : (kind) => clocks?.duringTick(() => tick(kind)) ?? tick(kind);
+  }
+
+  get load(): RunnerLoad {
+    const running = Math.min(1, this.#running.size);
+    const own = this.#parts.stage?.load ?? {
+      slots: 1,
+      running,
+      waitedMs: 0,
+      restarts: 0,
+      ...this.#times,
+      ...this.#parts.site.load,
+    };
+    return this.calls?.loadWith(own) ?? own;
+  }
+
+  get calls(): RunnerParts['calls'] {
+    return this.#parts.calls;
+  }
+
+  get isPostponed(): boolean {
+    return this.#parts.stage?.isPostponed === true;
+  }
+
+  get reports(): RunnerParts['reports'] {
+    return this.#parts.reports;
+  }
+
+  get resultsOutage(): string | null {
+    return this.#parts.site.outage;
+  }
+
+  /** A handler may take any time. */
+  get batchesPerCommit(): number {
+    const { stage, gathering } = this.#parts;
+    if (stage !== null) return 1;
+    // Batches that run side by side end that much more often.
+    const meanMs = (this.#times.meanMs ?? Infinity) / Math.max(1, this.#running.size);
+    return gathering.batchesPerCommit(Math.max(0, ...this.#running.values()), meanMs);
+  }
+
+  get freeEvents(): number {
+    return this.#parts.gathering.freeEvents;
+  }
+
+  /** The operators' state. The next runner of the same operators takes it over if there is no change log. */
+  get states(): OperatorStates {
+    return this.#parts.states;
+  }
+
+  get gaps(): RunnerParts['gaps'] {
+    return this.#parts.gaps;
+  }
+
+  get links(): RunnerParts['links'] {
+    return this.#parts.links;
+  }
+
+  /** Null if no operator acts on time. */
+  get orders(): TimeOrders | null {
+    return this.tick === undefined ? null : this.#parts.orders;
+  }
+
+  get takesLateValues(): boolean {
+    return this.#parts.chain.inner?.takesLateValues ?? false;
+  }
+
+  get entryKeyFinders(): EntryKeyFinders {
+    return this.#parts.entryKeyFinders;
+  }
+
+  async held(request: InspectRequest): Promise<InspectedState> {
+    const { links, states, site, seams } = this.#parts;
+    const { inspectState } = await import('./inspect-state.ts');
+    const calls = this.calls?.inspect(request.key) ?? [];
+    return await inspectState(request, { links, names: loggedNames(links), states, site, calls, clock: seams.clock });
+  }
+
+  report(facts: StreamFacts): StreamReport {
+    return streamReportOf(this.#parts, facts);
+  }
+
+  async ready(): Promise<void> {
+    await (this.#parts.stage ?? this.#parts.site).ready?.();
+  }
+
+  setLimits(changed: RunnerLimits): void {
+    this.#parts.stage?.setLimits(changed);
+  }
+
+  listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void {
+    this.#onOutcomes = onOutcomes;
+    if (this.calls !== null) this.calls.onChange = () => onOutcomes([]);
+  }
+
+  feed(source: RunSource): void {
+    const { site, stage, batchMax, gathering } = this.#parts;
+    if (this.#running.size > 0 && !site.isParallel) return;
+    this.states.follow();
+    while (!gathering.isFull) {
+      const batch = source.takeBatch(stage?.batchMax ?? batchMax);
+      if (batch.length === 0) return;
+      if (!site.isParallel) return this.#start(batch);
+      for (const one of new Set(batch.map(({ partition }) => partition)))
+        this.#start(batch.filter(({ partition }) => partition === one));
+    }
+  }
+
+  #start(batch: readonly PendingEvent[]): void {
+    const { clock } = this.#parts.seams;
+    const count = eventCount(batch);
+    const startedMs = clock.elapsedMs();
+    this.#running.set(batch, count);
+    void this.#gate
+      .during(() => this.#batches.run(batch))
+      .then((outcomes) => {
+        const tookMs = clock.elapsedMs() - startedMs;
+        const { calls, totalMs } = this.#times;
+        Object.assign(this.#times, {
+          meanMs: tookMs / count,
+          calls: calls + count,
+          totalMs: totalMs + tookMs,
+        });
+        this.#running.delete(batch);
+        this.calls?.onOutcomes(outcomes);
+        this.#onOutcomes(outcomes);
+      });
+  }
+
+  /** A batch is applied as a whole, so there is nothing to return. Operators must not mistake the pause for an idle topic. */
+  recall(): void {
+    this.#gate.interrupt();
+    this.calls?.recall();
+  }
+
+  /** A partition that moves fences its batch at the commit. Only a stop aborts the handler. */
+  abort(matches: (pending: PendingEvent) => boolean, reason: string): void {
+    this.calls?.abort(matches, reason);
+    const running = [...this.#running.keys()].flat();
+    if (running.some((pending) => pending.status !== 'revoked' && matches(pending))) this.#parts.stage?.abort(reason);
+  }
+
+  async erase(keys: KeySelection): Promise<DoneOutcome | null> {
+    this.#parts.discards.forgetKeys();
+    for (const state of (await statesOf(this.#parts, 'all'))?.values() ?? []) {
+      try {
+        if (await this.#parts.site.erase(state, keys))
+          return await this.#outcomes.of([], { ...emptyOutput(), states: new Map([[state.partition, state]]) });
+      } catch (error) {
+        if (state.failure === null) throw error;
+        return await this.erase(keys);
+      }
+    }
+    return null;
+  }
+
+  /** For a backfill, while nothing else runs. All edits share one commit. @returns also where the last one continues */
+  async edit(edits: ReadonlyMap<PartitionState, TableEdit>): Promise<{ outcome: DoneOutcome; next: string | null }> {
+    const states = new Map(Array.from(edits.keys(), (state) => [state.partition, state]));
+    let next: string | null = null;
+    try {
+      for (const [state, edit] of edits) next = await this.#parts.site.edit(state, edit);
+    } catch (error) {
+      for (const state of edits.keys()) state.rollback();
+      throw error;
+    }
+    // Only the handler after the operators can be aborted, and it gets nothing.
+    return { outcome: (await this.#outcomes.of([], { ...emptyOutput(), states })) as DoneOutcome, next };
+  }
+
+  /** For a backfill, while nothing else runs. */
+  entries(state: PartitionState, page: NamePage): Promise<TableEntries> {
+    return this.#parts.site.entries(state, page);
+  }
+
+  /** Idempotent. */
+  async close(): Promise<void> {
+    this.#parts.closing.abort(new Error('the pipeline was closed'));
+    this.calls?.close(this.#parts.closing.signal.reason);
+    await Promise.all([this.#parts.stage?.close(), this.states.release()]);
+    if (this.#parts.site.close) await this.#parts.site.close();
+  }
+}
