@@ -27,7 +27,12 @@ const lastEntries = new WeakMap<MapZnodes, readonly CatalogEntry[]>();
 
 export function mergesCatalog(map: MapZnodes, eventLog: MemoryEventLog, seams: Seams): CatalogAccess {
   const znodes = new EventZnodes(withChildren(map), seams, new AbortController().signal);
-  const host: JoinHost = { znodes, own: [], scan: async ({ topic }, see) => see(eventLog.stored(topic).flat()) };
+  const host: JoinHost = {
+    znodes,
+    own: [],
+    wait: async () => {},
+    scan: async ({ topic }, see) => see(eventLog.stored(topic).flat()),
+  };
   return {
     ...NO_CATALOG,
     withStoredNames: (config) => withFormerMerges(config, lastEntries.get(map) ?? [], znodes),

@@ -9,7 +9,7 @@ import { FORGOTTEN_PATH, forgottenIn } from '../../../../core/events/task-reques
 import { deadLetterTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { readMoves } from '../../../events/moves.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
+import { readLiveProcesses } from '../health/process-facts.ts';
 import { listAwaited } from './awaited-topics.ts';
 import { readCatalog } from './catalog-znodes.ts';
 
@@ -71,8 +71,7 @@ export async function findAbsent(znodes: EventZnodes): Promise<Absences> {
 
 /** The pipelines that the processes on an external ensemble run. */
 export async function livePipelines(znodes: EventZnodes): Promise<readonly string[]> {
-  const paths = (await znodes.children(PROCESSES_PATH)).map((name) => `${PROCESSES_PATH}/${name}`);
-  return (await znodes.readMany(paths)).flatMap((one) => (one && parseFacts('', one.data)?.pipelines) ?? []);
+  return (await readLiveProcesses(znodes)).flatMap(({ pipelines = [] }) => pipelines);
 }
 
 /** The pipelines on Kafka that the app has, apart from these. */

@@ -17,7 +17,8 @@ import { needsMerge, withMergedOperators, withOnePartition } from '../../../pipe
 import type { Config, PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
 import { type Placement, placementPath } from '../../../streams/growth/placement.ts';
-import { livePipelines } from './absent-pipelines.ts';
+import { type ProcessFacts, readSurvivors } from '../health/process-facts.ts';
+import { readCatalog } from './catalog-znodes.ts';
 import { readPartitionCounts } from './partition-counts.ts';
 
 const JOIN = 'merge';
@@ -101,6 +102,7 @@ export interface JoinHost {
   readonly scan: (place: TopicPlace, see: (events: readonly CloudEvent[]) => void) => Promise<unknown>;
   /** The pipelines that this process runs now. */
   readonly own: readonly string[];
+  readonly wait: (ms: number) => Promise<void>;
 }
 
 /** It reads the whole state topic. @returns why the tables cannot become one */
@@ -108,6 +110,9 @@ export async function joinRefusals(join: Join, host: JoinHost): Promise<readonly
   const { after, wanted } = join.change;
   const obstacle = await obstacleTo(join, host);
   if (obstacle === null) return [];
+  // A worker that has started together with this one may have begun the join.
+  const { entries } = await readCatalog(host.znodes);
+  if (entries.some(({ storedName, topic }) => storedName === after.storedName && topic === after.topic)) return [];
   const found = `that pipeline ${after.name} would begin to read all partitions in one process, but ${obstacle}`;
   return [{ key: wanted?.key ?? 'pipelines', expected: 'a change that keeps the pipeline running (strict)', found }];
 }
@@ -116,9 +121,10 @@ async function obstacleTo(
   { change: { after, wanted }, propagator, from }: Join,
   host: JoinHost,
 ): Promise<string | null> {
-  const { znodes, own } = host;
-  const runners = (names: readonly string[]) => names.filter((name) => hasName(after, name)).length;
-  if (runners(await livePipelines(znodes)) > runners(own))
+  const { znodes, own, wait } = host;
+  const hasIt = (names: readonly string[] = []) => names.some((name) => hasName(after, name));
+  const runsIt = ({ pipelines }: ProcessFacts) => hasIt(pipelines);
+  if ((await readSurvivors(znodes, runsIt, wait)).length > (hasIt(own) ? 1 : 0))
     return 'other workers still run them separately. Stop those for this one deploy';
   const { growth, leftBehindBy = [] } = await placementOf(after.storedName, znodes);
   if (growth !== undefined && growth.id !== JOIN) return 'its topic is growing. Deploy this once that is done';

@@ -339,7 +339,8 @@ export class PipelineCatalog implements CatalogAccess {
       await (await this.#topics(config, this.#options.signal)).use(place, async (topic) => {
         for await (const events of topic.scan()) see(events);
       });
-    const host = { znodes: this.#znodes, scan, own };
+    const { seams, signal } = this.#options;
+    const host = { znodes: this.#znodes, scan, own, wait: (ms: number) => seams.clock.wait(ms, signal) };
     const refusals = new Map<string, NameProblem>();
     for (const join of joinsIn(changes))
       for (const refusal of await joinRefusals(join, host)) refusals.set(join.change.after.storedName, refusal);

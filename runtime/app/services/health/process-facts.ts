@@ -16,6 +16,12 @@ export const PROCESSES_PATH = '/threadkeeper/processes';
 /** The web processes that have SQL tables, by id. */
 export const TABLE_HOLDERS_PATH = '/threadkeeper/table-holders';
 
+/** After this time without a heartbeat, other processes take over. */
+export const SESSION_TIMEOUT_MS = 10_000;
+/** An ensemble ends sessions only at its ticks. */
+const SESSION_ENDS_WITHIN_MS = SESSION_TIMEOUT_MS + 5000;
+const LOOK_MS = 250;
+
 export interface ProcessFacts extends GeneratorHost {
   /** Unlike the name, it never changes and is never reused. */
   readonly id: string;
@@ -88,6 +94,27 @@ export async function readLiveProcesses(znodes: EventZnodes): Promise<readonly P
   const names = await znodes.children(PROCESSES_PATH);
   const found = names.length === 0 ? [] : await znodes.readMany(names.map((name) => `${PROCESSES_PATH}/${name}`));
   return names.flatMap((name, at) => parseFacts(name, found[at]?.data ?? null) ?? []).filter((one) => !hasEnded(one));
+}
+
+/**
+ * For a check that refuses a start: the matching processes that are alive. The znode of a killed process stays until its session ends,
+ * so this waits that long, unless a match is known to run.
+ */
+export async function readSurvivors(
+  znodes: EventZnodes,
+  matches: (facts: ProcessFacts) => boolean,
+  wait: (ms: number) => Promise<void>,
+): Promise<readonly ProcessFacts[]> {
+  for (let waitedMs = 0; ; waitedMs += LOOK_MS) {
+    const found = (await readLiveProcesses(znodes)).filter(matches);
+    if (found.length === 0 || found.some(isKnownToRun) || waitedMs >= SESSION_ENDS_WITHIN_MS) return found;
+    await wait(LOOK_MS);
+  }
+}
+
+/** Of a process that has not certainly ended. A restarted container may give us the pid of the process that we replace. */
+function isKnownToRun({ id, pid, pidSpace: space }: ProcessFacts): boolean {
+  return space === pidSpace() && (pid !== process.pid || id.startsWith(processIdPrefix()));
 }
 
 let knownSpace: string | null = null;

@@ -28,8 +28,6 @@ import { ELECTIONS_PATH, GeneratorElections } from './generator-elections.ts';
 import { ProcessCalls, type Respond } from './process-calls.ts';
 import type { Sealer } from './sealing.ts';
 
-/** After this time without a heartbeat, other processes take over. */
-export const SESSION_TIMEOUT_MS = 10_000;
 /** How often a process checks whether others on its machine have ended. */
 const LOOK_MS = 500;
 /** How long the generators may take to stop when the process leaves. */

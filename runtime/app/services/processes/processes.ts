@@ -30,9 +30,16 @@ import { ROUNDS_PATH } from '../../../pipelines/lifecycle/rounds.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { APPLIED_PATH } from '../../config/live/config-history.ts';
 import type { LiveConfig } from '../../config/live/live-config.ts';
-import { machineName, makeProcessId, ownFacts, PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
+import {
+  machineName,
+  makeProcessId,
+  ownFacts,
+  PROCESSES_PATH,
+  parseFacts,
+  SESSION_TIMEOUT_MS,
+} from '../health/process-facts.ts';
 import { generatorName } from './generator-elections.ts';
-import { Membership, SESSION_TIMEOUT_MS, type SharedWork, sessionEnd, takeName } from './membership.ts';
+import { Membership, type SharedWork, sessionEnd, takeName } from './membership.ts';
 import { CALLS_PATH, openInbox, type ProcessCalls, type Respond } from './process-calls.ts';
 import { Sealer } from './sealing.ts';
 

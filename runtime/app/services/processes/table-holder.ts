@@ -13,8 +13,8 @@ import type { Log } from '../../../kit/logger.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
-import { makeProcessId, ownFacts, TABLE_HOLDERS_PATH } from '../health/process-facts.ts';
-import { SESSION_TIMEOUT_MS, sessionEnd } from './membership.ts';
+import { makeProcessId, ownFacts, SESSION_TIMEOUT_MS, TABLE_HOLDERS_PATH } from '../health/process-facts.ts';
+import { sessionEnd } from './membership.ts';
 import { CALLS_PATH, openInbox, ProcessCalls } from './process-calls.ts';
 import { Sealer } from './sealing.ts';
 

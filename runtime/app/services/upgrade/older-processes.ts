@@ -6,22 +6,21 @@ import { isOutcome } from '../../../../core/kit/errors.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { DataDirectoryError } from '../../../kit/files/storage-errors.ts';
 import { JoinFolder } from '../../data/directory/join-folder.ts';
-import { readLiveProcesses } from '../health/process-facts.ts';
+import { readSurvivors } from '../health/process-facts.ts';
 
 const STOP_ALL = 'Stop all processes of that release, and then start the new ones';
 
 /** On an external ensemble. Only workers are listed there. @throws Error that names them */
-export async function refuseOlderWorkers(znodes: EventZnodes): Promise<void> {
+export async function refuseOlderWorkers(znodes: EventZnodes, wait: (ms: number) => Promise<void>): Promise<void> {
   // A process without pipelines starts even if our znodes are closed to it.
-  const live = await readLiveProcesses(znodes).catch((error) =>
+  const live = await readSurvivors(znodes, ({ isOutdated }) => isOutdated === true, wait).catch((error) =>
     isOutcome(error, 'NO_AUTH') ? [] : Promise.reject(error),
   );
-  const older = live
-    .filter(({ isOutdated }) => isOutdated)
-    .map(({ name, version, pid, address }) => `process ${name} (Threadkeeper ${version}, pid ${pid} at ${address})`);
+  const older = live.map(
+    ({ name, version, pid, address }) => `process ${name} (Threadkeeper ${version}, pid ${pid} at ${address})`,
+  );
   if (older.length === 0) return;
-  const killed = 'A process that was killed on another machine counts until its session ends, usually after 10 seconds';
-  throw new Error(`an earlier release still runs: ${older.toSorted().join(', ')}. ${STOP_ALL}. ${killed}`);
+  throw new Error(`an earlier release still runs: ${older.toSorted().join(', ')}. ${STOP_ALL}`);
 }
 
 /** In a data directory. A guest opens the data itself whenever the owner is away. @throws DataDirectoryError */

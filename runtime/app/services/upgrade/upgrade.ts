@@ -126,10 +126,10 @@ async function runSteps(stored: StoredRemainder, host: UpgradeHost): Promise<boo
   return await store(znodes, { ...claimed, isFirst: false, earlier });
 }
 
-async function lockOut({ earlier }: Remainder, { znodes, ownId }: UpgradeHost): Promise<void> {
+async function lockOut({ earlier }: Remainder, { znodes, ownId, wait }: UpgradeHost): Promise<void> {
   if (ownId !== undefined) {
     // One that has started since our own start has either read the format, or is listed by now.
-    await refuseOlderWorkers(znodes);
+    await refuseOlderWorkers(znodes, wait);
     const pipelines = earlier.map(({ storedName }) => storedName);
     await (await import('./fence.ts')).fenceOlderWorkers(znodes, pipelines);
   }
