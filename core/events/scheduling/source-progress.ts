@@ -9,21 +9,20 @@ import type { CloudEvent } from '../envelope/envelope.ts';
 import type { Instant } from '../envelope/event-times.ts';
 
 export class SourceProgress {
-  #last: CloudEvent['time'];
+  #lastMs: number | null = null;
   /** Null once it has caught up. */
   #behind: { readonly beganWallMs: number; activeMs: number } | null = null;
   #storing = 0;
-  #merge: { readonly reachedTime: CloudEvent['time'] } | null = null;
+  #merge: { readonly reachedMs: number | null } | null = null;
 
   /** The time of its last stored event. Null before the first. */
   get reachedMs(): number | null {
-    const time = this.#merge?.reachedTime ?? this.#last;
-    return time === undefined ? null : Date.parse(time);
+    return this.#merge?.reachedMs ?? this.#lastMs;
   }
 
   /** A merge stores some events out of turn, so only it knows how far it has come. */
-  follow(merge: { readonly reachedTime: CloudEvent['time'] }): void {
-    this.#last = this.#merge?.reachedTime ?? this.#last;
+  follow(merge: { readonly reachedMs: number | null }): void {
+    this.#lastMs = this.reachedMs;
     this.#merge = merge;
   }
 
@@ -45,8 +44,14 @@ export class SourceProgress {
   /** @param stored  empty if storing has failed */
   onStored(stored: readonly CloudEvent[], elapsedMs: number): void {
     this.#storing -= 1;
-    if (this.#merge === null) this.#last = stored.at(-1)?.time ?? this.#last;
-    if (this.#behind === null || stored.length === 0) return;
+    const time = this.#merge === null ? stored.at(-1)?.time : undefined;
+    if (time !== undefined) this.#lastMs = Date.parse(time);
+    if (stored.length > 0) this.onMoved(elapsedMs);
+  }
+
+  /** It has passed events on. */
+  onMoved(elapsedMs: number): void {
+    if (this.#behind === null) return;
     if ((this.reachedMs ?? -Infinity) >= this.#behind.beganWallMs) this.#behind = null;
     else this.#behind.activeMs = elapsedMs;
   }

@@ -70,6 +70,14 @@ export class HeldPartition {
     return Math.min(this.#horizons.nextOffset, this.#clearances.nextOffset) < Infinity;
   }
 
+  /** Whether no mark could change anything: its events come in order, and have left nothing due. */
+  get isAtEase(): boolean {
+    if (!this.isInOrder || this.#horizons.nextOffset < Infinity || this.#clearances.nextOffset < Infinity) return false;
+    for (const outlook of this.outlooks)
+      if (outlook !== null && outlook.heldDueMs <= Math.max(outlook.freeMs, outlook.finalMs)) return false;
+    return true;
+  }
+
   onSealed(outlooks: Outlooks): void {
     invariant(outlooks.length === this.#holds.length, 'E600: the hold knows each clock of a batch');
     this.#outlooks.push(outlooks);

@@ -17,9 +17,10 @@ export class MergeQueue<Stored extends { readonly offset: number; readonly bytes
   timeMs = Infinity;
   isEmpty = true;
   #readTo: number;
-  /** In reverse, so that a merged event is freed at once. */
-  #piece: Stored[] = [];
-  #timesMs: number[] = [];
+  #piece: readonly Stored[] = [];
+  #timesMs: readonly number[] = [];
+  /** The position of `head` in those. */
+  #at = 0;
 
   constructor(partition: number, next: number) {
     this.partition = partition;
@@ -43,33 +44,37 @@ export class MergeQueue<Stored extends { readonly offset: number; readonly bytes
   /** Adds the next piece. @param timesMs  when each of the events is due */
   fill(events: readonly Stored[], timesMs: readonly number[], readTo: number): void {
     this.#readTo = readTo;
-    this.#piece = events.toReversed().concat(this.#piece);
-    this.#timesMs = timesMs.toReversed().concat(this.#timesMs);
     for (const { bytes = 0 } of events) this.bytes += bytes;
-    this.#findHead();
+    if (this.isEmpty) this.#beginWith(events, timesMs);
+    else this.#beginWith(this.#piece.slice(this.#at).concat(events), this.#timesMs.slice(this.#at).concat(timesMs));
   }
 
   take(): Stored | undefined {
-    const taken = this.#piece.pop();
-    this.#timesMs.pop();
+    const taken = this.head;
     this.bytes -= taken?.bytes ?? 0;
-    this.#findHead();
+    this.#at += 1;
+    if (this.#at >= this.#piece.length) this.#beginWith([], []);
+    else {
+      this.head = this.#piece[this.#at];
+      this.timeMs = this.#timesMs[this.#at] as number;
+    }
     return taken;
   }
 
   /** Forgets what it has read ahead. */
   seek(offset: number): void {
     this.#readTo = offset;
-    this.#piece = [];
-    this.#timesMs = [];
     this.bytes = 0;
-    this.#findHead();
+    this.#beginWith([], []);
   }
 
-  #findHead(): void {
-    this.head = this.#piece.at(-1);
-    this.timeMs = this.#timesMs.at(-1) ?? Infinity;
-    this.isEmpty = this.head === undefined;
+  #beginWith(piece: readonly Stored[], timesMs: readonly number[]): void {
+    this.#piece = piece;
+    this.#timesMs = timesMs;
+    this.#at = 0;
+    this.head = piece[0];
+    this.timeMs = timesMs[0] ?? Infinity;
+    this.isEmpty = piece.length === 0;
   }
 }
 

@@ -11,7 +11,7 @@ import type { Branch } from '../../../core/events/backfill/branch.ts';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { LetterCounts } from '../../pipelines/event-path/dead-letters/dead-letters.ts';
-import type { MergedEvent } from '../feeders/merge-run.ts';
+import type { MergedEvent } from '../feeders/taken-batch.ts';
 
 /** Those of all processes. */
 export interface OpenLetters {

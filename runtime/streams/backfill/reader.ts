@@ -12,7 +12,7 @@ import type { MergedInput } from '../../../core/hooks/merge-access.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { MergeInput } from '../feeders/merge-input.ts';
-import type { MergedEvent } from '../feeders/merge-run.ts';
+import type { MergedEvent } from '../feeders/taken-batch.ts';
 import type { LiveDefinition } from './live.ts';
 import type { Plan } from './plan.ts';
 import { Scratch } from './scratch.ts';

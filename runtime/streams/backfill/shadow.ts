@@ -22,7 +22,7 @@ import type { Operator } from '../../../core/hooks/operator.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { contextOf } from '../../pipelines/lifecycle/services.ts';
-import type { MergedEvent } from '../feeders/merge-run.ts';
+import type { MergedEvent } from '../feeders/taken-batch.ts';
 import { contextWith } from '../inputs/corrections.ts';
 import { hasThrown } from '../operators/applier.ts';
 import { ResultRules } from '../operators/bad-results.ts';

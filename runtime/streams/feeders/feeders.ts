@@ -54,8 +54,8 @@ export class Feeders {
   readonly host: FeedersHost;
   /** By sink, because a reload may bring other code. */
   readonly #learned = new WeakMap<Sink, LearnedTimes>();
-  /** A merge lists the feeders for each batch. */
   readonly #typeFlows = new WeakMap<CheckedPipeline, TypeFlow>();
+  #version: { readonly checked: object; readonly outputs: number; readonly pools: number | undefined } | null = null;
 
   constructor(host: FeedersHost, askOthers: AskOthers | null) {
     this.host = host;
@@ -63,6 +63,19 @@ export class Feeders {
     this.waits = new Waits(host);
     const { pools } = host.catalog;
     this.pools = pools === undefined ? null : new PoolFeeders(pools, host.services.seams.clock);
+  }
+
+  /** The same object for as long as `all` gives the same feeders. */
+  get version(): object {
+    const { checked, services } = this.host;
+    const outputs = services.topics.outputsSeen;
+    const pools = this.pools?.version;
+    const known = this.#version;
+    this.#version =
+      known?.checked === checked && known.outputs === outputs && known.pools === pools
+        ? known
+        : { checked, outputs, pools };
+    return this.#version;
   }
 
   /** Call it before `all`, which includes what is known of other pools. */

@@ -32,7 +32,7 @@ export class HeldFeeders {
   readonly #options: HeldFeedersOptions;
   #list: readonly PoolFeeder[] = [];
   /** What the list was made from. Every batch asks for it. */
-  #inputs: readonly unknown[] = [];
+  #madeFrom: { readonly version: object; readonly seen: readonly SeenOutput[] } | null = null;
   /** By list, because each look needs them. */
   readonly #reaches = new WeakMap<object, ReadonlyMap<PoolFeeder, ReadonlyMap<string, Reach>>>();
   #ends: Look['ends'] = new Map();
@@ -145,12 +145,12 @@ export class HeldFeeders {
   #current(): readonly PoolFeeder[] {
     const { host, feeders, config, clocks } = this.#options;
     const { topics } = host.services;
-    const inputs = [host.checked, topics.outputsSeen, feeders.pools?.version, clocks.seen];
-    if (inputs.every((one, at) => one === this.#inputs[at])) return this.#list;
+    const { version } = feeders;
+    if (version === this.#madeFrom?.version && clocks.seen === this.#madeFrom.seen) return this.#list;
     // Other pools have only durable topics in common with this one.
     const isDurable = (topic: string): boolean =>
       topics.get(topic)?.propagator.bounds !== undefined || !topics.get(topic);
-    this.#inputs = inputs;
+    this.#madeFrom = { version, seen: clocks.seen };
     this.#list = holdersOf(feeders.all(clocks.seen), config.topic, isDurable);
     this.#remember(feeders.undeclaredOutputs(this.#list, [config.topic]));
     return this.#list;

@@ -1,7 +1,7 @@
 /**
  * The hold of one pipeline: looks at the feeders of its topic, and gives the results to its clocks as marks.
  *
- * It looks only after new events, or while a result waits. So it costs nothing while no event flows.
+ * It looks only after new events, or while a result waits. So it costs nothing while no event flows, or while they come in order.
  */
 
 import { GivenWay, type GivenWayFacts } from '../../../core/events/notices/given-way.ts';
@@ -72,6 +72,8 @@ export class PipelineHold implements Hold {
   readonly #steps: Wakeups;
   readonly #news: News = { count: 0, seen: 0, cleared: 0, answered: 0, awaited: 0 };
   #isRunning = false;
+  /** Counts the callers of `untilReleased`. */
+  #callers = 0;
   /** Null unless `idleMs` would close something. */
   #silentUntilMs: number | null = null;
   #opening: Opening | null = null;
@@ -106,12 +108,18 @@ export class PipelineHold implements Hold {
 
   readonly onNews = (): void => {
     this.#news.count += 1;
+    if (this.#isAtEase) return;
     if (!this.#isRunning) void this.#run();
     this.#wakeups.wake();
   };
 
   onProgress(): void {
-    this.#wakeups.wake();
+    if (!this.#isAtEase) this.#wakeups.wake();
+  }
+
+  get #isAtEase(): boolean {
+    const isOpen = this.#opening !== null || this.#silentUntilMs !== null || this.#callers > 0;
+    return !isOpen && !this.#last?.givenUp.length && this.#options.clocks.isAtEase;
   }
 
   onFull(partition: number): void {
@@ -129,6 +137,15 @@ export class PipelineHold implements Hold {
 
   /** @param leavesOut  the windows that wait behind an event with `usesAttempt: false` */
   async untilReleased(leavesOut?: 'postponed'): Promise<void> {
+    this.#callers += 1;
+    try {
+      await this.#untilReleased(leavesOut);
+    } finally {
+      this.#callers -= 1;
+    }
+  }
+
+  async #untilReleased(leavesOut?: 'postponed'): Promise<void> {
     const { clocks } = this.#options;
     const sink = () =>
       (leavesOut && this.#pipeline?.stages.sink?.sink) ?? {

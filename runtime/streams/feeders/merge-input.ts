@@ -3,12 +3,7 @@
  */
 
 import { type CloudEvent, keyOf, UndecodedEvent } from '../../../core/events/envelope/envelope.ts';
-import {
-  type FoundPosition,
-  type InputPosition,
-  placesOf,
-  withPlaces,
-} from '../../../core/events/groups/merge-position.ts';
+import { type FoundPosition, type InputPosition, placesOf } from '../../../core/events/groups/merge-position.ts';
 import { type GroupPosition, isSettled } from '../../../core/events/groups/offset-tracker.ts';
 import { SkippedRanges } from '../../../core/events/progress/removed-offsets.ts';
 import { UnreadRecord } from '../../../core/events/records/unread-record.ts';
@@ -90,6 +85,7 @@ export class MergeInput implements OrderedInput {
   #topicId: string | undefined;
   /** Where it has begun, by partition. */
   #begun: readonly GroupPosition[] = [];
+  #settledAhead: InputPosition['ahead'];
   #watched: Topic | null = null;
   /** How many partitions that had at the last look. */
   #partitions = Infinity;
@@ -107,11 +103,9 @@ export class MergeInput implements OrderedInput {
   }
 
   get position(): InputPosition {
-    const places = this.queues.map(({ partition, next }) => ({
-      offset: next,
-      ahead: this.#begun[partition]?.ahead ?? [],
-    }));
-    return withPlaces({ topic: this.name, topicId: this.topicId }, places);
+    const place = { topic: this.name, topicId: this.topicId };
+    const offsets = this.queues.map(({ next }) => next);
+    return this.#settledAhead === undefined ? { ...place, offsets } : { ...place, offsets, ahead: this.#settledAhead };
   }
 
   /** Whether it is on this app's event log, which announces the events of all writers. */
@@ -125,13 +119,14 @@ export class MergeInput implements OrderedInput {
 
   #beginAt(position: InputPosition | undefined): void {
     this.#begun = position === undefined ? [] : placesOf(position);
+    this.#settledAhead = position?.ahead;
     this.queues = this.#begun.map(({ offset }, partition) => new MergeQueue(partition, offset));
   }
 
   /** Finds out where the partitions end now. */
   async look(): Promise<void> {
     const { signal } = this.#options;
-    await this.untilRead();
+    if (this.#ahead.size > 0) await this.untilRead();
     const bounds = boundsOf(this.#topic());
     const { topicId, ends } = await bounds.extent(signal);
     // A watch misses the partitions that are added.
@@ -190,7 +185,7 @@ export class MergeInput implements OrderedInput {
 
   /** Wait for it before you move a queue. */
   async untilRead(): Promise<void> {
-    if (this.#ahead.size > 0) await Promise.all(this.#ahead.values());
+    await Promise.all(this.#ahead.values());
   }
 
   /** It reads at least one piece. */

@@ -6,7 +6,6 @@
  * Bound: a batch, and the next one and a half, plus one piece of each partition.
  */
 
-import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import {
   type MergePosition,
   type MovedInputs,
@@ -23,8 +22,6 @@ import {
   type InputQueue,
   type MergeStep,
   nextStep,
-  type StoredInput,
-  takeAhead,
 } from '../../../core/events/time/merge-order.ts';
 import type { MergePace } from '../../../core/events/time/merge-pace.ts';
 import { MergeWatch } from '../../../core/events/time/overdue.ts';
@@ -35,36 +32,13 @@ import { raceAbort } from '../../kit/race-abort.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 import { MergeInput } from './merge-input.ts';
+import { type MergedEvent, TakenBatch, type TakenEvent } from './taken-batch.ts';
 import { Wakeups } from './wakeups.ts';
 
 /** Nothing announces a new partition, or the end of a transaction on Kafka. */
 const LOOKS = { delayMs: 20, maxDelayMs: 2000 };
 /** How many batches it reads ahead. A batch ends where one partition has nothing in memory, and their shares vary. */
 const AHEAD_BATCHES = 1.5;
-
-export interface MergedEvent {
-  readonly topic: string;
-  readonly topicId: string;
-  readonly partition: number;
-  readonly stored: StoredInput;
-}
-
-/** It is a class for the same reason as `OpenedEvent`. */
-class TakenEvent implements MergedEvent {
-  readonly input: MergeInput;
-  readonly topic: string;
-  readonly topicId: string;
-  readonly partition: number;
-  readonly stored: StoredInput;
-
-  constructor(input: MergeInput, partition: number, stored: StoredInput) {
-    this.input = input;
-    this.topic = input.name;
-    this.topicId = input.topicId;
-    this.partition = partition;
-    this.stored = stored;
-  }
-}
 
 export interface MergedBatch {
   readonly events: readonly TakenEvent[];
@@ -92,8 +66,8 @@ export interface MergeHost {
   untilFed(topic: string, wait: FeederWait): Promise<number>;
   seenOutputs(): readonly SeenOutput[];
   readMoved(): Promise<MovedInputs>;
-  /** Whether a running erase is about to remove the event from its topic. Default: none is. */
-  isErased?(event: MergedEvent): boolean;
+  /** Tells whether a running erase is about to remove an event from its topic. Null if none runs. */
+  erased(): ((event: MergedEvent) => boolean) | null;
   /** During a pause, while an erase deletes state, and while a definition's steps have enough to do. */
   isSuspended(): boolean;
   /** Null: it waits no longer. */
@@ -118,8 +92,8 @@ export class MergeRun {
   readonly wakeups: Wakeups;
   /** Whether a batch is on its way to the topic. */
   isStoring = false;
-  /** The time of the last stored event that went in its turn. Undefined before the first. */
-  reachedTime: CloudEvent['time'];
+  /** The time of the last stored event that went in its turn. Null before the first. */
+  reachedMs: number | null = null;
   /** Whether its last look at the inputs has ended in a suspension, and so may have left events that were ready. */
   isCutShort = false;
   readonly #host: MergeHost;
@@ -196,6 +170,25 @@ export class MergeRun {
   }
 
   async *batches(): AsyncGenerator<MergedBatch> {
+    const ended = new AbortController();
+    const signal = AbortSignal.any([ended.signal, this.#signal]);
+    if (this.#host.seams.clock.isVirtual !== true) this.#keepLooking(signal).catch(() => {}); // ended
+    try {
+      yield* this.#batches();
+    } finally {
+      ended.abort();
+    }
+  }
+
+  /** A timer for each rest would cost a live event more than its steps. */
+  async #keepLooking(signal: AbortSignal): Promise<never> {
+    for (;;) {
+      await this.#host.seams.clock.wait(LOOKS.maxDelayMs, signal);
+      this.wakeups.wake();
+    }
+  }
+
+  async *#batches(): AsyncGenerator<MergedBatch> {
     for (;;) {
       const { count } = this.wakeups;
       await raceAbort(this.#look(), this.#signal);
@@ -210,8 +203,8 @@ export class MergeRun {
 
   /** For how long it need not look, unless something wakes it. */
   #restMs(): number {
-    if (this.#host.seams.clock.isVirtual === true) return Infinity;
-    return this.#inputs.every(({ isLocal }) => isLocal) ? LOOKS.maxDelayMs : backoffMs(LOOKS, this.#sleeps);
+    const isAnnounced = this.#host.seams.clock.isVirtual === true || this.#inputs.every(({ isLocal }) => isLocal);
+    return isAnnounced ? Infinity : backoffMs(LOOKS, this.#sleeps);
   }
 
   #noteWait(cause: string | null): void {
@@ -283,16 +276,16 @@ export class MergeRun {
   *#storeBatch(): Generator<MergedBatch> {
     const { pace, seams } = this.#host;
     const before = new Map(this.#queues.map((queue) => [queue, queue.bytes]));
-    const { events, bytes, reachedTime } = this.#takeBatch();
+    const { events, bytes, reachedMs } = this.#takeBatch();
     if (events.length === 0) {
-      this.reachedTime = reachedTime;
+      this.reachedMs = reachedMs;
       return;
     }
     const factor = AHEAD_BATCHES * Math.min(pace.limit.events / events.length, pace.limit.bytes / bytes);
     this.#readAhead((queue) => factor * ((before.get(queue) ?? 0) - queue.bytes));
     const fromMs = seams.clock.elapsedMs();
     yield* this.#store(events);
-    this.reachedTime = reachedTime;
+    this.reachedMs = reachedMs;
     pace.onStored({ events: events.length, bytes }, seams.clock.elapsedMs() - fromMs);
   }
 
@@ -304,35 +297,19 @@ export class MergeRun {
     return this.#inputs.flatMap(({ queues }) => queues);
   }
 
-  #takeBatch() {
-    const { limit } = this.#host.pace;
-    const events: TakenEvent[] = [];
-    let bytes = 0;
-    let reached: StoredInput | undefined;
+  #takeBatch(): TakenBatch {
+    const { pace, seams } = this.#host;
     const before = this.#positions;
-    const nowMs = this.#host.seams.clock.now();
-    while (events.length < limit.events && bytes < limit.bytes) {
-      const step = nextStep(this.#inputs);
-      if (step.type === 'clear' || step.type === 'read' || step.type === 'scan' || step.type === 'rest') break;
-      if (step.type !== 'take ahead') {
-        // One wrong clock would make all other inputs lag for good.
-        this.#lags.note(step.input.name, Math.min(step.queue.timeMs, nowMs));
-        const { head } = step.queue;
-        if ((head?.eventMs ?? head?.sortTime ?? head?.event.time) !== undefined) reached = head;
-      }
-      const stored = step.type === 'take ahead' ? takeAhead(step) : step.queue.take();
-      if (stored === undefined || step.type === 'drop') continue;
-      const event = new TakenEvent(step.input, step.queue.partition, stored);
-      if (this.#host.isErased?.(event) === true) continue;
-      events.push(event);
-      bytes += stored.bytes ?? 0;
-    }
-    if (events.length > 0) this.#beforeBatch = before;
-    for (const lag of this.#lags.take()) this.#host.onLag(lag);
+    const lags = this.#inputs.length > 1 ? this.#lags : null;
+    const options = { limit: pace.limit, lags, nowMs: seams.clock.now(), isErased: this.#host.erased() };
+    const batch = new TakenBatch(options, this.reachedMs);
+    batch.fillFrom(this.#inputs);
+    if (batch.events.length > 0) this.#beforeBatch = before;
+    for (const lag of lags?.take() ?? []) this.#host.onLag(lag);
     this.#sleeps = 0;
     this.#isWaiting = false;
     this.#host.onWait(null);
-    return { events, bytes, reachedTime: reached?.sortTime ?? reached?.event.time ?? this.reachedTime };
+    return batch;
   }
 
   /** The position also moves without events, as past the marker of a transaction. */

@@ -7,11 +7,10 @@ import {
   movedInputsIn,
   movedInputsPath,
   type SeenOutput,
-  seenTopicsOf,
 } from '../../../core/events/groups/merge-position.ts';
 import { flowOf, inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
-import { notFedBy, type PoolFeeder, upstreamOf } from '../../../core/events/plan/upstream.ts';
+import type { PoolFeeder } from '../../../core/events/plan/upstream.ts';
 import { judgeFeeder, judgeSource, PASSED, type Verdict } from '../../../core/events/time/feeder-verdict.ts';
 import type { InputLag } from '../../../core/events/time/input-lags.ts';
 import { MergePace } from '../../../core/events/time/merge-pace.ts';
@@ -28,9 +27,11 @@ import { readCheckpoint } from '../../pipelines/event-path/source/checkpoint.ts'
 import type { Extents } from './feeder-reports.ts';
 import { type Feeders, idleTimesOf } from './feeders.ts';
 import type { FeedersHost, HostedPipeline } from './host.ts';
-import { type FeederWait, type MergedBatch, type MergedEvent, type MergeHost, MergeRun } from './merge-run.ts';
+import { type FeederWait, type MergedBatch, type MergeHost, MergeRun } from './merge-run.ts';
 import { OverdueNotice } from './overdue-notice.ts';
 import { Probe } from './probe.ts';
+import type { MergedEvent } from './taken-batch.ts';
+import { UpstreamFeeders } from './upstream-feeders.ts';
 import { Wakeups } from './wakeups.ts';
 
 /** Sources and other processes don't announce their progress. */
@@ -42,7 +43,7 @@ const DEFAULT_IDLE_MS = 5000;
 const USUAL_EVENTS = 2048;
 
 interface Wait extends FeederWait {
-  readonly idleMs: number;
+  readonly idleMs: () => number;
   /** The earliest time that a pipeline's events can get on their way to the input. Absent: any. */
   readonly restampedMs?: (pipeline: string) => Promise<number>;
   /** Gets the feeder that it has been waiting for, and null once that has passed. */
@@ -114,8 +115,9 @@ export class Merges {
     const moved = { znodes, path: movedInputsPath(config.storedName), seams, signal: request.signal };
     // Its first checkpoint would otherwise forget the feeders of other pools.
     await raceAbort(this.#feeders.askPools(), request.signal);
-    let { seen } = mergePositionIn(request.checkpoint);
+    const { seen } = mergePositionIn(request.checkpoint);
     this.#seenAtStart.set(config.storedName, seen);
+    const upstream = new UpstreamFeeders(config, seen, this.#feeders);
     const ended = new AbortController();
     const waits: MergeWaits = { isWaiting: false, byInput: new Map() };
     const run: MergeRun = new MergeRun(request, {
@@ -125,15 +127,15 @@ export class Merges {
       pace: new MergePace(Math.min(USUAL_EVENTS, topic.batchMax, eventsMax), eventsMax),
       untilFed: (input, wait) => {
         const onAwaited = (awaited: AwaitedFeeder | null): void => void waits.byInput.set(input, awaited);
-        const idleMs = request.idleMs ?? this.#idleMsOf(config);
+        const idleMs = () => request.idleMs ?? this.#idleMsOf(config);
         onAwaited(null);
-        return this.#untilFed(config, seen, input, { ...wait, idleMs, onAwaited }).finally(() =>
+        return this.#untilFed(upstream, input, { ...wait, idleMs, onAwaited }).finally(() =>
           waits.byInput.delete(input),
         );
       },
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
-      seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
-      isErased: (event) => this.#erased !== null && isAmong(this.#erased, event),
+      seenOutputs: () => upstream.seenOutputs(),
+      erased: () => this.#erased && isAmong.bind(null, this.#erased),
       isSuspended: () => this.#isSuspended || taker?.isFull === true || !this.#mayRun(run, name),
       onWait: (cause) => {
         waits.isWaiting = cause !== null;
@@ -231,7 +233,7 @@ export class Merges {
     const merge: PoolFeeder = { pipeline: config, kind: 'merge', reads: inputsOf(config), writes: [config.topic] };
     const isGone = async () =>
       !this.#host.checked.pipelines.some((one) => one.config === config) || (await isExcused?.()) === true;
-    await this.#untilPassed(merge, isGone, { ...wait, timeMs: Infinity, idleMs: Infinity });
+    await this.#untilPassed(merge, isGone, { ...wait, timeMs: Infinity, idleMs: () => Infinity });
   }
 
   /** It raises a notice if the merge keeps live events from a window for long. */
@@ -269,17 +271,13 @@ export class Merges {
     return hasGenerator || feeders.some(({ writes }) => writes.includes(topic));
   }
 
-  #upstreamOf(merge: PipelineConfig, seen: readonly SeenOutput[], topics: readonly string[]) {
-    return upstreamOf(notFedBy(this.#feeders.all(seen), merge.topic), topics);
-  }
-
   /** Step 2 of a clearance. @returns its `beforeMs` */
-  async #untilFed(merge: PipelineConfig, seen: readonly SeenOutput[], topic: string, wait: Wait): Promise<number> {
+  async #untilFed(upstream: UpstreamFeeders, topic: string, wait: Wait): Promise<number> {
     const { checked, services } = this.#host;
-    await this.#until(() => this.#judgePools(), wait);
+    if (this.#feeders.pools !== null) await this.#until(() => this.#judgePools(), wait);
     let beforeMs = Infinity;
-    const feeders = this.#upstreamOf(merge, seen, [topic]);
-    const restampedMs = this.#restampsOn(feeders, { merge, topic, signal: wait.signal });
+    const feeders = upstream.of(topic);
+    const restampedMs = this.#restampsOn(feeders, { merge: upstream.merge, topic, signal: wait.signal });
     for (const feeder of feeders) {
       // A reload may have changed the feeders.
       const isGone = async () => checked !== this.#host.checked || !(await this.#exists(feeder));
@@ -287,7 +285,7 @@ export class Merges {
       wait.onAwaited?.(null);
     }
     await services.topics.get(topic)?.untilPublished();
-    return checked === this.#host.checked ? beforeMs : await this.#untilFed(merge, seen, topic, wait);
+    return checked === this.#host.checked ? beforeMs : await this.#untilFed(upstream, topic, wait);
   }
 
   /** A backlog holds nothing if a handler on its way takes the time from the clock. */
@@ -328,7 +326,10 @@ export class Merges {
     let extents: Extents | null = null;
     return await this.#until(async () => {
       if (await isGone()) return PASSED;
-      if (kind === 'source') return judgeSource(pipeline.name, await this.#feeders.sourcesOf(pipeline.name), wait);
+      if (kind === 'source') {
+        const sources = await this.#feeders.sourcesOf(pipeline.name);
+        return judgeSource(pipeline.name, sources, { timeMs: wait.timeMs, idleMs: wait.idleMs() });
+      }
       if (extents === null) {
         extents = await probe.extentsOf(feeder);
         for (const [run, name] of this.#runs) if (kind === 'merge' && name === pipeline.name) run.wakeups.wake();
@@ -360,21 +361,6 @@ export class Merges {
       config.topic === topic ? idleTimesOf(config) : [],
     );
     return times.length === 0 ? DEFAULT_IDLE_MS : Math.max(...times);
-  }
-
-  /** It warns of this process's new ones. */
-  #seenOutputs(merge: PipelineConfig, known: readonly SeenOutput[]): readonly SeenOutput[] {
-    const seen = this.#feeders.undeclaredOutputs(this.#upstreamOf(merge, known, inputsOf(merge)), inputsOf(merge));
-    for (const [storedName, topic] of seen) {
-      const config = this.#feeders.configOf({ storedName });
-      if (config === undefined || seenTopicsOf(storedName, known).includes(topic)) continue;
-      this.#host.byName
-        .get(merge.name)
-        ?.warn(
-          `merge waits for ${config.name} only from now on, because its flow does not declare that it emits to ${topic}`,
-        );
-    }
-    return seen;
   }
 }
 

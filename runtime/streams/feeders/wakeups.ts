@@ -1,9 +1,8 @@
-/**
- * Lets loops sleep until something changes, without missing a change that came while they were looking.
- */
+/** Lets loops sleep until something changes, without missing a change that came while they were looking. */
 
 import type { Clock } from '../../../core/hooks/steps.ts';
-import { withAnySignal } from '../../kit/shared-abort.ts';
+import { timerOf } from '../../kit/race-abort.ts';
+import { onAnyAbort } from '../../kit/shared-abort.ts';
 
 export class Wakeups {
   /** Read it before you look, and pass it to `after`. */
@@ -24,13 +23,14 @@ export class Wakeups {
   async after(count: number, withinMs: number, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     if (count !== this.count) return;
-    await withAnySignal([signal], async (over, end) => {
-      const wake = (): void => end(null);
-      this.#sleepers.add(wake);
-      if (withinMs === Infinity) await new Promise((resolve) => over.addEventListener('abort', resolve));
-      else await this.#clock.wait(withinMs, over).catch(() => {}); // woken
-      this.#sleepers.delete(wake);
-    });
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cancelTimer = withinMs === Infinity ? null : timerOf(this.#clock)(withinMs, resolve);
+    const stopFollowing = onAnyAbort([signal], resolve);
+    this.#sleepers.add(resolve);
+    await promise;
+    this.#sleepers.delete(resolve);
+    stopFollowing();
+    cancelTimer?.();
     signal.throwIfAborted();
   }
 }

@@ -141,10 +141,9 @@ async function handOver(reading: Reading, { config, request, topic, round }: Fee
     // A move has translated only what was settled, so the merge would bring the other events again.
     if (reading.ledger.isOutdatedBy(checkpoint)) return;
     reading.add(events, checkpoint);
-    const last = events.at(-1)?.stored.event;
-    if (last === undefined) continue;
-    feeders().host.byName.get(config.name)?.stages.source?.source.onHandedOver(events.length, last);
-    // Only the hold listens here, and it needs no more than the news. The other events stay undecoded.
-    for (const listener of topic.listeners) listener([last]);
+    if (events.length === 0) continue;
+    feeders().host.byName.get(config.name)?.stages.source?.source.onHandedOver(events.length);
+    // Only the hold listens here, and it needs no more than the news.
+    for (const listener of topic.listeners) listener([]);
   }
 }

@@ -22,7 +22,7 @@ import { raceAbort } from '../../kit/race-abort.ts';
 import { pauseAfter } from '../../kit/retry.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { fenceOf, type GeneratorLease } from '../../pipelines/base/config/sharing.ts';
-import type { MergedEvent } from '../feeders/merge-run.ts';
+import type { MergedEvent } from '../feeders/taken-batch.ts';
 import { deliveriesOf } from './ordered-range.ts';
 import { claimPosition, type FoundPosition, type PositionPlace, StoredPosition } from './stored-position.ts';
 

@@ -15,7 +15,7 @@ import { type MatchedHeaders, RecordCursor, type StoredPlace } from '../../../co
 import { type BatchBody, RecordView, recordAt } from '../../../core/events/records/record-view.ts';
 import { RANGE_BYTES_MAX } from '../../../core/events/records/stored-range.ts';
 import { UnreadRecord } from '../../../core/events/records/unread-record.ts';
-import type { MergedEvent } from '../feeders/merge-run.ts';
+import type { MergedEvent } from '../feeders/taken-batch.ts';
 
 /** What records of one stored batch have in common. */
 interface RecordKind extends StoredPlace, MatchedHeaders {

@@ -145,12 +145,19 @@ export class HeldClocks {
     return new Map(Array.from(this.#loaded, ([partition, { held }]) => [partition, held.outlooks]));
   }
 
-  /** Whether a result is due in a partition that has no batch under way, which would emit it. */
+  /** Whether the hold has nothing to do. */
+  get isAtEase(): boolean {
+    for (const { held, hasLeftWork } of this.#loaded.values())
+      if (this.#isActive && (hasLeftWork || !held.isAtEase)) return false;
+    return true;
+  }
+
   /** Whether silence would emit a result sooner or later. That may be so without the option `idleMs`. */
   get isIdling(): boolean {
     return [...this.outlooks.values()].flat().some((one) => one?.idleMs != null && one.pending.timeMs < Infinity);
   }
 
+  /** Whether a result is due in a partition that has no batch under way, which would emit it. */
   get needsTick(): boolean {
     return [...this.#loaded.values()].some(({ state, held }) => held.passed >= held.read && this.isDue(state));
   }
