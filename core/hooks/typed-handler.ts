@@ -61,7 +61,10 @@ interface LooseItem {
 }
 
 /** A result whose events may be misspelt. A broken constraint gives a long error about `create`, so `EmitsMatch` reports that instead. */
-export type MayMisspell<Result> = Omit<Result, 'events'> & { readonly events?: readonly LooseItem[] | undefined };
+export type MayMisspell<Result> = Omit<Result, 'events'> & {
+  readonly events?: readonly LooseItem[] | undefined;
+  readonly event?: unknown;
+};
 
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
 type Returned<Result> = Result | undefined | void | Promise<Result | undefined | void>;
@@ -168,7 +171,18 @@ type ShapeFault<One> = unknown extends One
         ? never
         : 'an item of events needs the fields topic and event';
 
-type FaultIn<Result> = FirstOf<ShapeFault<Emitted<Result>>, Fault<Emitted<Result>> | Fault<Requested<Result>>>;
+type NameFault<Result> = Result extends { readonly event: infer Given }
+  ? unknown extends Given
+    ? never
+    : [Extract<Given | ItemOf<Given>, { readonly topic: TopicRef; readonly event: object }>] extends [never]
+      ? never
+      : 'a result has event: write events'
+  : never;
+
+type FaultIn<Result> = FirstOf<
+  NameFault<Result> | ShapeFault<Emitted<Result>>,
+  Fault<Emitted<Result>> | Fault<Requested<Result>>
+>;
 
 /** Makes a fault the type of the definition's `name`. An error about the whole definition would fill the screen with its types. */
 export type EmitsMatch<Result> = [FaultIn<Result>] extends [never] ? unknown : { readonly name: FaultIn<Result> };

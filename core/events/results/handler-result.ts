@@ -7,6 +7,7 @@
 
 import { clone } from '../../kit/clone.ts';
 import type { Takes } from '../../kit/lossless-json.ts';
+import { nearestName } from '../../kit/nearest-name.ts';
 import { checkOptionNames } from '../../kit/option-names.ts';
 import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
@@ -103,15 +104,18 @@ function declaredIn(
   return undefined;
 }
 
+const RETURN_EVENTS = 'return { events: [{ topic, event }] }';
+
 function fieldsOf(returned: unknown, hasState: boolean, warn: WarnOnce): Readonly<Record<string, unknown>> {
   if (returned === undefined || returned === null) return {};
-  if (Array.isArray(returned) ? returned.some(isEmitted) : isEmitted(returned))
-    throw new RefusedError('it returned events in place of a result: return { events: [{ topic, event }] }');
+  if (hasEmitted(returned)) throw new RefusedError(`it returned events in place of a result: ${RETURN_EVENTS}`);
   if (!isRecord(returned)) {
     const found = Array.isArray(returned) ? 'a list' : `a ${typeof returned}`;
     warn('value', `it returned ${found}, which is ignored: return nothing, or an object such as { events, reply }`);
     return {};
   }
+  const misnamed = returned.events === undefined ? misnamedEventsIn(returned) : undefined;
+  if (misnamed !== undefined) throw new RefusedError(`it returned events as ${misnamed}: ${RETURN_EVENTS}`);
   if (!hasState && (returned.timers != null || returned.state != null)) {
     const what = returned.timers != null ? 'timers' : 'a state';
     const fix = 'declare state: true in defineHandler, or return nothing';
@@ -120,6 +124,17 @@ function fieldsOf(returned: unknown, hasState: boolean, warn: WarnOnce): Readonl
   if (isRecord(returned.timers) && !hasFields(returned.timers))
     throw new RefusedError('it returned timers as a Map or a promise: use Object.fromEntries or await');
   return returned;
+}
+
+/** Other unknown fields are allowed, because a handler may return whatever its last call has returned. */
+function misnamedEventsIn(result: Readonly<Record<string, unknown>>): string | undefined {
+  for (const name in result)
+    if (name.startsWith('e') && hasEmitted(result[name]) && nearestName(name, ['events', 'emit']) !== null) return name;
+  return undefined;
+}
+
+function hasEmitted(value: unknown): boolean {
+  return Array.isArray(value) ? value.some(isEmitted) : isEmitted(value);
 }
 
 /** A row of a database may have a `type` and `data` too, so only this shape counts. */

@@ -128,6 +128,8 @@ types('the message for a wrong emitted event or a wrong value of a znode names t
     type: emitting("{ tpye: 'sale', data: { percent: 1 } }"),
     event: returning(`[{ topic, event: ${sale} }, { topic: 'log', evnet: ${sale} }]`),
     topic: returning(`[{ topik: 'log', event: ${sale} }]`),
+    result: `${head} defineHandler({ name: 'a', create: () => ({ handle: async () => ({ event: [{ topic, event: ${sale} }] }) }) });`,
+    published: `${head} await defineApp().publish('log', { type: 'sale', partitionKey: 'ada' });`,
     'untyped-list': returning('JSON.parse("[]")'),
     'untyped-item': returning('[JSON.parse("{}")]'),
     untyped: emitting('JSON.parse("{}")'),
@@ -136,7 +138,7 @@ types('the message for a wrong emitted event or a wrong value of a znode names t
   const errors = new Map(printed.split(/^(?=\S)/m).map((error) => [error.split('.')[0], error.trim()]));
   assert.equal(
     [...errors.keys()].sort(),
-    ['capital', 'event', 'key', 'lacking', 'topic', 'type', 'wrong', 'znode'],
+    ['capital', 'event', 'key', 'lacking', 'published', 'result', 'topic', 'type', 'wrong', 'znode'],
     printed,
   );
   assert.match(errors.get('lacking') ?? '', /^.{0,160}it has no data\.percent"'\.$/);
@@ -144,6 +146,8 @@ types('the message for a wrong emitted event or a wrong value of a znode names t
   assert.match(errors.get('capital') ?? '', /^.{0,160}has notBefore: write notbefore.{0,40}$/);
   assert.match(errors.get('key') ?? '', /^.{0,160}has partitionKey: write partitionkey.{0,40}$/);
   assert.match(errors.get('type') ?? '', /^.{0,160}an emitted event has no type"'\.$/);
+  assert.match(errors.get('result') ?? '', /^.{0,160}a result has event: write events"'\.$/);
+  assert.match(errors.get('published') ?? '', /^.{0,160}write partitionkey.{0,40}$/);
   for (const field of ['event', 'topic'])
     assert.match(errors.get(field) ?? '', /^.{0,160}needs the fields topic and event"'\.$/);
   assert.match(

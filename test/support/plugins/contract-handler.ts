@@ -3,6 +3,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { defineHandler, type HandlerDefinition } from '../../../core/hooks/define.ts';
 
+const EMITTED = { topic: 'in', event: { type: 'good' } };
 const RESULTS: Readonly<Record<string, () => unknown>> = {
   good: () => ({ state: { n: 1 } }),
   promise: () => ({ state: { n: Promise.resolve(2) } }),
@@ -12,6 +13,11 @@ const RESULTS: Readonly<Record<string, () => unknown>> = {
   string: () => 'sent',
   number: () => 200,
   list: () => [1],
+  bare: () => [EMITTED],
+  singular: () => ({ event: EMITTED }),
+  misspelt: () => ({ state: { n: 2 }, evnets: [EMITTED] }),
+  emit: () => ({ emit: [EMITTED] }),
+  row: () => ({ event: 'login', entities: [EMITTED], rows: [EMITTED] }),
   timers: () => ({ timers: { soon: { afterMs: 1 } } }),
 };
 

@@ -54,6 +54,17 @@ for (const threads of [0, 2]) {
     assert.equal([linesWith(/which is ignored/).length, linesWith(/^string/)], [1, ['string 1']]);
   });
 
+  t(`${where}, events that would be dropped fail their event at once, but a database's rows do not`, async () => {
+    await handle(['bare', 'singular', 'misspelt', 'emit', 'row'], { threads });
+    assert.equal(
+      run.pipelines
+        .deadLetters()
+        .map(({ attempts, cause }) => `${attempts} ${/events (.*): return/.exec(cause.message)?.[1]}`),
+      ['1 in place of a result', '1 as event', '1 as evnets', '1 as emit'],
+    );
+    assert.is(await run.pipelines.keysOf('p').stateOf('a'), undefined);
+  });
+
   t(`${where}, timers of a handler without state fail the event at once, and the error names the fix`, async () => {
     await handle(['timers'], { threads, use: testPlugin('contract-stateless') });
     const [letter] = run.pipelines.deadLetters();
