@@ -11,7 +11,7 @@ const options = fields({
   where: condition(),
   /** Topic for the other events. By default, they are dropped. */
   otherwise: optional(text()),
-  /** Right before `keep` or `groupBy`: whether an event that it drops [deletes its key's row](live-tables.md#rows-that-leave). */
+  /** Right before `keep` or `groupBy`: whether an event that it drops [deletes its key's row](kept-tables.md#rows-that-leave). */
   deletes: optional(flag()),
 });
 

@@ -3,7 +3,7 @@
  *
  *     { "use": "groupBy", "options": { "by": "data.city", "aggregates": { "stock": { "by": "sum", "of": "data.count" } } } }
  *
- * It is the step [`groupBy`](live-tables.md#groups-of-rows) of a stream. Each change emits its group's `{ key, … }`, with the group as the key. A row leaves its
+ * It is the step [`groupBy`](kept-tables.md#groups-of-rows) of a stream. Each change emits its group's `{ key, … }`, with the group as the key. A row leaves its
  * group when it changes, or when its data is `null`. A row without the `by` part is in no group.
  *
  * A rule of `aggregates` has `by`, and the parts `of`, `take` and `weight`, where the step has functions. Its `where` is a condition.

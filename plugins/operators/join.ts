@@ -11,7 +11,7 @@
  *     }
  *
  * A pair's data is `{ left, right }`, with the data of each event, or null for a missing side. Its time is that of the later event. Both
- * streams must be in the same topic: use [`merge`](joins.md#joins-in-the-rc-file) to bring them there. An event that belongs to neither
+ * streams must be in the same topic: use [`merge`](operators.md#a-join) to bring them there. An event that belongs to neither
  * stream passes through unchanged.
  *
  * As in SQL, an event whose `by` part is absent, `null` or empty matches nothing. It is emitted on its own if `unmatched` includes its

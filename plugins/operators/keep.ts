@@ -1,5 +1,5 @@
 /**
- * The `keep` operator: keeps the latest data of each key as a [kept table](live-tables.md), and passes its events on.
+ * The `keep` operator: keeps the latest data of each key as a [kept table](kept-tables.md), and passes its events on.
  *
  *     { "use": "keep", "options": { "name": "hours", "historyMs": 604800000 } }
  *

@@ -4,7 +4,7 @@
  *     { "use": "lookup", "options": { "table": { "part": "type", "is": "customer" }, "as": "customer" } }
  *
  * A row is the event's data. Null data deletes the row, and binary data appears as `{ "data_base64": … }`. Table events are not passed on.
- * Rows and events must be in the same topic: use [`merge`](joins.md#joins-in-the-rc-file) to bring them there.
+ * Rows and events must be in the same topic: use [`merge`](operators.md#a-join) to bring them there.
  * An event whose `by` part is absent, `null` or empty matches no row. A
  * row without that part is [discarded](windows.md#late-values).
  *

@@ -66,7 +66,7 @@ export function KeptTables({ pipeline, params, refresh }: KeptTablesProps): JSX.
         </Opener>
       </header>
       <BackfillStatus pipeline={name} />
-      <LiveTable key={table} table={table} hasHistory={chosen.hasHistory} prefix={prefix} params={params} />
+      <KeptTableView key={table} table={table} hasHistory={chosen.hasHistory} prefix={prefix} params={params} />
     </section>
   );
 }
@@ -87,14 +87,14 @@ function withMark(head: JSX.Element, { partial }: Marked): JSX.Element {
   );
 }
 
-interface LiveTableProps {
+interface KeptTableViewProps {
   readonly table: string;
   readonly hasHistory: boolean;
   readonly prefix: string;
   readonly params: Params;
 }
 
-function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.Element {
+function KeptTableView({ table, hasHistory, prefix, params }: KeptTableViewProps): JSX.Element {
   const [sort, setSort] = useAddress('sort');
   const { orderBy, ...order } = orderIn(sort);
   const { reverse } = order;

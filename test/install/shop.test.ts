@@ -83,6 +83,7 @@ t(
       await prints(/^ada left tea$/m);
       await prints(/^mailing ada$/m);
       await produce('{"name":"cake"}');
+      await prints(/^items: 2$/m);
       await prints(/^bob left cake$/m);
       const { stdout } = await runThreadkeeper(['query', 'select key, names from "carts/left"'], { cwd });
       assert.match(stdout, /^ada +\["tea"\]$/m);

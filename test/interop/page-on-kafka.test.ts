@@ -1,5 +1,5 @@
 // timeout: 900s
-/** The page of a web process, with two workers on Apache Kafka: dead letters, a queue, a live table, and workers that go away. */
+/** The page of a web process, with two workers on Apache Kafka: dead letters, a queue, a kept table, and workers that go away. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -103,7 +103,7 @@ t('dead letters of both workers appear by themselves, and each change covers tho
   await eventually(async () => (await Promise.all([...'abcde'].map(countOf))).join() === '1,,1,1,1', PATIENCE);
 });
 
-t('a live table follows a publish, which counts once although its response is lost', async () => {
+t('a kept table follows a publish, which counts once although its response is lost', async () => {
   await tab.show('topics?topic=orders');
   const publish = await tab.dialog('Publish event', 'Publish');
   for (const [label, text] of Object.entries({ Type: 'order', Key: 'once', Data: '1' }))

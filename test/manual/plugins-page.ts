@@ -31,7 +31,7 @@ export interface BuiltIn {
 const KINDS: readonly (readonly [StepKind, string])[] = [
   ['generator', 'Generators produce events.'],
   ['propagator', 'Propagators carry the events of [topics](events.md#topics).'],
-  ['operator', '[Operators](configuration.md#operators) transform events.'],
+  ['operator', '[Operators](operators.md) transform events.'],
   ['handler', 'Handlers process events.'],
 ];
 

@@ -1,4 +1,4 @@
-/** The button "Backfill" of a live table, in a real browser. */
+/** The button "Backfill" of a kept table, in a real browser. */
 
 import type { Page } from 'playwright-core';
 import { definePipeline } from '../../plugins/streams/index.ts';

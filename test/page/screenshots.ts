@@ -134,7 +134,7 @@ async function saveDemo(): Promise<void> {
     await pause(1000 * SECONDS);
     const table = await looking.at(`${address}#/pipelines?name=dashboard`, { viewport: { ...viewport, height: 802 } });
     await table.locator('.kept canvas').last().waitFor();
-    await save(table, 'live-table');
+    await save(table, 'kept-table');
     for (const [name, view] of Object.entries(PICTURES)) {
       const page = await looking.at(`${address}#/${view}`, { viewport });
       await page.getByRole('table').first().waitFor();

@@ -49,7 +49,7 @@ t('the download of a znode has its name, also with an apostrophe', async () => {
   assert.is(response.headers()['content-disposition'], "attachment; filename*=UTF-8''ada%27s%20%281%29");
 });
 
-t("a live table shows numbers as they are, and a key's timeline shows a kept value without its rank", async () => {
+t("a kept table shows numbers as they are, and a key's timeline shows a kept value without its rank", async () => {
   await app.publish(numbers, [at(1, 'year', 2026), at(1, 'share', 0.9996)]);
   await app.catchUp('sales');
   await tab.show('pipelines?name=sales&table=last');

@@ -44,7 +44,7 @@ const RUNS = [
   ['docs/threads.md', '## Streams on threads'],
   ['docs/threads.md', '## The file'],
   ['docs/threads.md', 'The thread imports `app.mjs` again'],
-  ['docs/live-tables.md', '## Read a table'],
+  ['docs/kept-tables.md', '## Read a table'],
   ['docs/handlers.md', '## What a handler returns'],
 ] as const;
 

@@ -24,7 +24,7 @@ const pages = manual.map((path) => ({ path, page: readPage(path) }));
 const PROJECTS = [
   'README.md',
   'docs/apps.md',
-  'docs/live-tables.md',
+  'docs/kept-tables.md',
   'docs/configuration.md',
   'docs/deploying.md',
   'docs/monitoring.md',

@@ -25,7 +25,8 @@ const PAGES = [
   'docs/recipes.md',
   'docs/windows.md',
   'docs/joins.md',
-  'docs/live-tables.md',
+  'docs/operators.md',
+  'docs/kept-tables.md',
   'test/programs/more-recipes.md',
 ];
 const OPENING = "import { definePipeline } from 'threadkeeper/streams';\n";

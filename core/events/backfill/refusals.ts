@@ -66,7 +66,7 @@ function ofTotals(facts: BackfillFacts, cutoff: Cutoff): string | null {
   if (step.kind === 'lookup')
     return `${cause}. Leave its tables as they are: a new name or a reprocess would lose those rows`;
   const copy = 'keep this step, and deploy a copy of it and of its table, each with a new name';
-  return `${cause}. To compute it from the events that are left, ${copy}. The copy lacks the others, so its values are partial`;
+  return `${cause}. To compute it from the events that are left, ${copy}. The copy lacks the others, so its values are partial. If only those events should count, run: threadkeeper events reprocess ${facts.pipeline} --from start`;
 }
 
 function ofOpenSteps(facts: BackfillFacts, cutoff: Cutoff): string | null {

@@ -193,7 +193,8 @@ export const NOTICE_KINDS = {
     appears:
       "You add a pipeline with state, and retention has already removed events from its topic. Jobs, workflows, pipelines with `from: 'end'` and the test kit do not raise it.",
     ends: 'A day has passed, or the process ends.',
-    advice: 'If you need results that include them, publish those events again. Otherwise ignore the first results.',
+    advice:
+      'If you need results that include them, publish those events again. Otherwise its first windows lack them, and its totals always will.',
     isLogged: 'once',
   },
   converting: {

@@ -50,7 +50,9 @@ async function printNames({ client, names }: App, format: Format): Promise<void>
   for (const source of names.all) {
     const { sqlName, kind } = source;
     const columns = await columnsOf(client, source);
-    rows.push([format === 'table' ? writtenName(sqlName) : sqlName, kind, columns.map(writtenName).join(', ')]);
+    // Scripts read the other formats, so those keep the kind's short name.
+    const title = format === 'table' ? [writtenName(sqlName), kind === 'table' ? 'kept table' : kind] : [sqlName, kind];
+    rows.push([...title, columns.map(writtenName).join(', ')]);
   }
   await printRows(['name', 'kind', 'columns'], rows, format);
 }

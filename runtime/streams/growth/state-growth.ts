@@ -206,7 +206,7 @@ export class StateGrowth implements GrowthHold {
       moved: { id, from, to, atMs: clock.now(), during: this.parts.round, ...(round !== undefined && { round }) },
     }));
     log.info(
-      `the state of its operators is in ${to === 1 ? 'one partition' : `${to} partitions`} now (entries moved: ${count})`,
+      `${this.parts.config.name}: the state of its operators is in ${to === 1 ? 'one partition' : `${to} partitions`} now (entries moved: ${count})`,
     );
   }
 }

@@ -111,6 +111,7 @@ t('without a statement, it lists the names and their columns', async () => {
   const names = 'carts:state carts:topic large meter/days meter/days/history meter/totals odd.events readings';
   assert.equal(listed.map(([name]) => name).sort(), names.split(' '));
   assert.match(String(listed.find(([name]) => name === 'meter/days')), /table,key, value, partial, .*wh/);
+  assert.match(await printed(), /^"meter\/days" +kept table +key/m);
 });
 
 t('a mistake gets advice', async () => {

@@ -47,7 +47,7 @@ export async function keepSettings(
   const found = await znodes.read(path);
   if (found === null || found.data.length === 0) {
     if (wanted === undefined) {
-      throw unknownTopic(`there is no topic ${name}: create it first, or publish to it through a pipeline`);
+      throw unknownTopic(`there is no topic ${name}: correct the name, or declare it in "topics"`);
     }
     const defaults = withNamed(TOPIC_DEFAULTS, fresh.defaults);
     const created = { name, settings: checkSettings(name, withNamed(defaults, wanted)), id: fresh.id };
