@@ -185,7 +185,7 @@ export class TimedRows extends TimedFamily {
   between<Value>(id: string, fromMs: number, toMs: number, max = Infinity): readonly Cell<Value>[] {
     if (this.part.onDisk > 0) this.#load(id, fromMs, toMs, max);
     const cells = this.#rows.get(id)?.between(Math.round(fromMs), Math.round(toMs), max) ?? NO_CELLS;
-    for (const cell of cells) cell.isUsed = true;
+    for (let at = 0; at < cells.length; at += 1) (cells[at] as Cell).isUsed = true;
     return cells as readonly Cell<Value>[];
   }
 

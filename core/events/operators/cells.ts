@@ -15,7 +15,7 @@ import type { FirstKey, StateStore } from './state-store.ts';
 export class Cell<Value = unknown> {
   declare value: Value | undefined;
   declare family: Family;
-  /** Its place in its family. Each kind uses some of these. */
+  /** Its place in its family. Each kind uses some of these, and a step may note in the others what its name says. */
   declare row: string;
   declare timeMs: number;
   declare rest: string;

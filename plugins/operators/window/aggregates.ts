@@ -67,7 +67,7 @@ function choosing(prefers: (candidate: number, current: number) => boolean): Agg
     return prefers((candidate as Timed)[0], (current as Timed)[0]) ? candidate : current;
   };
   return {
-    add: (before, value, timeMs) => merge(before, [timeMs, value] satisfies Timed),
+    add: (before, value, { timeMs }) => merge(before, [timeMs, value] satisfies Timed),
     merge,
     result: (state) => (state === null ? null : (state as Timed)[1]),
   };
@@ -111,7 +111,7 @@ const COUNT: Aggregate = {
 
 /** State: sum and count. */
 const MEAN: Aggregate = {
-  add: (before, value, _timeMs, pieces) => MEAN.merge(before, [value, 1], pieces),
+  add: (before, value, _timed, pieces) => MEAN.merge(before, [value, 1], pieces),
   merge(a, b) {
     if (a === null || b === null) return a ?? b;
     const [[sumA, countA], [sumB, countB]] = [a as readonly [number, number], b as readonly [number, number]];
@@ -172,7 +172,7 @@ function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule):
   }
 }
 
-interface NamedRule {
+export interface NamedRule {
   readonly name: string;
   readonly rule: AggregateRule;
   readonly aggregate: Aggregate;
@@ -180,18 +180,11 @@ interface NamedRule {
   readonly isExtreme: boolean;
 }
 
-const LISTS = new WeakMap<AggregateRules, readonly NamedRule[]>();
-
-/** Each value goes through it, so it is made once. */
-function listOf(rules: AggregateRules): readonly NamedRule[] {
-  let list = LISTS.get(rules);
-  if (list === undefined) {
-    list = Object.entries(rules).map(([name, rule]) => {
-      return { name, rule, aggregate: aggregateOf(rule), isExtreme: rule.by === 'min' || rule.by === 'max' };
-    });
-    LISTS.set(rules, list);
-  }
-  return list;
+/** Each value goes through this list, so make it once. */
+export function listOf(rules: AggregateRules): readonly NamedRule[] {
+  return Object.entries(rules).map(([name, rule]) => {
+    return { name, rule, aggregate: aggregateOf(rule), isExtreme: rule.by === 'min' || rule.by === 'max' };
+  });
 }
 
 const NEED_NUMBERS = new Set<AggregateRule['by']>(['sum', 'min', 'max', 'mean', 'percentile']);
@@ -223,28 +216,17 @@ export function readsPieces(rules: AggregateRules): boolean {
 
 /** @param before  null for a new window */
 export function accumulate(
-  rules: AggregateRules,
+  rules: readonly NamedRule[],
   before: Accumulator | null,
   timed: TimedValue,
   pieces: Pieces,
 ): Accumulator {
   const after: Record<string, unknown> = {};
-  for (const { name, rule, aggregate, isExtreme } of listOf(rules)) {
+  for (let at = 0; at < rules.length; at += 1) {
+    const { name, rule, aggregate, isExtreme } = rules[at] as NamedRule;
     const state = isExtreme ? stateFor(rule, before?.[name]) : (before?.[name] ?? null);
     const value = rule.of === null ? 1 : valueFor(rule, timed);
-    after[name] = value === undefined ? state : aggregate.add(state, value, timed.timeMs, pieces);
-  }
-  return after;
-}
-
-/** For a session, whose aggregates get each value by a merge. A user's `reduce` can tell that from `accumulate`. */
-export function withValue(rules: AggregateRules, before: Accumulator, timed: TimedValue, pieces: Pieces): Accumulator {
-  const after: Record<string, unknown> = {};
-  for (const { name, rule, aggregate, isExtreme } of listOf(rules)) {
-    const stored = Object.hasOwn(before, name) ? (before[name] ?? null) : null;
-    const value = rule.of === null ? 1 : valueFor(rule, timed);
-    const own = value === undefined ? null : aggregate.add(null, value, timed.timeMs, pieces);
-    after[name] = aggregate.merge(isExtreme ? stateFor(rule, stored) : stored, own, pieces);
+    after[name] = value === undefined ? state : aggregate.add(state, value, timed, pieces);
   }
   return after;
 }
@@ -263,14 +245,19 @@ export function valueFor({ by, of, take }: AggregateRule, timed: TimedValue): un
     const number = asNumber(value, timed, of);
     return number === null ? undefined : ([number, timed.timeMs, timed.part(take) ?? null] satisfies Extreme);
   }
-  if (NEED_NUMBERS.has(by)) return asNumber(value, timed, of) ?? undefined;
   if (by === 'distinct') return distinctPiece(value);
+  if (NEED_NUMBERS.has(by)) return asNumber(value, timed, of) ?? undefined;
   return by === 'count' && (value === false || value === null) ? undefined : value;
 }
 
-export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator, pieces: Pieces): Accumulator {
+export function mergeAccumulators(
+  rules: readonly NamedRule[],
+  a: Accumulator,
+  b: Accumulator,
+  pieces: Pieces,
+): Accumulator {
   const merged: Record<string, unknown> = {};
-  for (const { name, rule, aggregate } of listOf(rules)) {
+  for (const { name, rule, aggregate } of rules) {
     merged[name] = aggregate.merge(stateFor(rule, ownState(a, name)), stateFor(rule, ownState(b, name)), pieces);
   }
   return merged;
@@ -282,12 +269,11 @@ function ownState(sum: Accumulator, name: string): unknown {
 }
 
 export function resultsOf(
-  rules: AggregateRules,
+  rules: readonly NamedRule[],
   state: Accumulator,
   pieces: Pieces,
 ): Readonly<Record<string, unknown>> {
   const results: Record<string, unknown> = {};
-  for (const { name, rule, aggregate } of listOf(rules))
-    results[name] = aggregate.result(stateFor(rule, state[name]), pieces);
+  for (const { name, rule, aggregate } of rules) results[name] = aggregate.result(stateFor(rule, state[name]), pieces);
   return results;
 }

@@ -8,7 +8,15 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { isSame } from '../../../core/events/plan/differences.ts';
-import { type Accumulator, type AggregateRules, hasPieces, readsPieces, resultsOf } from './aggregates.ts';
+import {
+  type Accumulator,
+  type AggregateRules,
+  hasPieces,
+  listOf,
+  type NamedRule,
+  readsPieces,
+  resultsOf,
+} from './aggregates.ts';
 import { type Grid, type GridOptions, gridOf, hasZonePart, longestMs } from './grids.ts';
 import { Pieces, release } from './pieces.ts';
 import { LazyResults, type Results } from './windows.ts';
@@ -124,7 +132,7 @@ function latest(a: number | null, b: number | null): number | null {
 
 /** Reads stored windows under the current options, and labels those that are written. */
 export class Reader {
-  readonly aggregates: AggregateRules;
+  readonly rules: readonly NamedRule[];
   readonly change: Change | null;
   readonly hopping: Layout['hopping'];
   readonly isEarly: boolean;
@@ -140,7 +148,7 @@ export class Reader {
   readonly mayBeLazy: boolean;
 
   constructor(layout: Layout, change: Change | null) {
-    this.aggregates = layout.aggregates;
+    this.rules = listOf(layout.aggregates);
     this.change = change;
     this.hopping = layout.hopping;
     this.isEarly = layout.early;
@@ -161,13 +169,13 @@ export class Reader {
   }
 
   resultsOf(state: StateStore, key: string, window: StoredWindow): Results {
-    return resultsOf(this.aggregates, this.sumOf(window), new Pieces(state, key));
+    return resultsOf(this.rules, this.sumOf(window), new Pieces(state, key));
   }
 
   /** Like `resultsOf`, for a window that is still open. */
   earlyResultsOf(state: StateStore, key: string, window: StoredWindow): Results | LazyResults {
     if (!this.mayBeLazy || window.label?.isPartial === true) return this.resultsOf(state, key, window);
-    return new LazyResults(this.sumOf(window), (sum) => resultsOf(this.aggregates, sum, new Pieces(state, key)));
+    return new LazyResults(this.sumOf(window), () => this.resultsOf(state, key, window));
   }
 
   /** Like `sumOf`, for a window that is written again. It releases the pieces of the aggregates that it leaves out. */

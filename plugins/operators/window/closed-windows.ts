@@ -257,6 +257,9 @@ export function endKeeping(state: StateStore): void {
 
 /** Deletes some of what such a step has left. @returns whether there may be more */
 export function deleteClosed(state: StateStore): boolean {
+  const hasLasts = state.firstKey?.(LAST, LAST_END) !== undefined;
+  if (!hasLasts && Math.min(IN_HISTORY.firstMs(state), HINTS.firstMs(state), MEMBERS.firstMs(state)) === Infinity)
+    return false;
   const inHistory = IN_HISTORY.takeDue(state, Infinity);
   const lasts = state.range(LAST, LAST_END, DUE_MAX);
   for (const { value } of inHistory.entries) releaseClosed(state, value);

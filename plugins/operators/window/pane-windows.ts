@@ -1,7 +1,7 @@
 /** Counts events in panes, and turns panes into windows under the current options. */
 
 import type { StateStore } from 'threadkeeper/plugin';
-import { type Accumulator, type AggregateRules, accumulate, mergeAccumulators } from './aggregates.ts';
+import { type Accumulator, accumulate, mergeAccumulators, type NamedRule } from './aggregates.ts';
 import type { Layout, Reader } from './changes.ts';
 import { firstWindowAfter, type Hopping, lastWindowAround } from './grids.ts';
 import { type Chunk, type Pane, type Share, seriesFor } from './panes.ts';
@@ -34,7 +34,7 @@ export class PaneWindows {
     const last = lastWindowAround(hopping, timed.timeMs);
     if (!(first <= last)) return false;
     const options = { sizeMs: hopping.sizeMs, everyMs: hopping.everyMs, kinds: this.#kinds };
-    const added = (before: Accumulator | null) => accumulate(this.#reader.aggregates, before, timed, pieces);
+    const added = (before: Accumulator | null) => accumulate(this.#reader.rules, before, timed, pieces);
     if (!seriesFor(state, options, first).add(timed.key, [first, last], added))
       seriesFor(state, { ...options, hasLargePanes: true }, first).add(timed.key, [first, last], added);
     return true;
@@ -56,10 +56,10 @@ export class PaneWindows {
     return whole;
   }
 
-  #rulesFor(storedKinds: string): AggregateRules {
-    const { aggregates } = this.#reader;
-    if (storedKinds === this.#kinds) return aggregates;
+  #rulesFor(storedKinds: string): readonly NamedRule[] {
+    const { rules } = this.#reader;
+    if (storedKinds === this.#kinds) return rules;
     const kinds: Readonly<Record<string, string>> = JSON.parse(storedKinds);
-    return Object.fromEntries(Object.entries(aggregates).filter(([name, { by }]) => kinds[name] === by));
+    return rules.filter(({ name, rule }) => kinds[name] === rule.by);
   }
 }

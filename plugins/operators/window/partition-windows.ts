@@ -52,12 +52,18 @@ export function endChange(state: StateStore, { untilMs }: Change, closing: Closi
 
 /** After a change between fixed windows and sessions, the former kind gets no events, and still closes. */
 class BothKinds implements Windows {
+  readonly reader: Reader;
   readonly #current: Windows;
   readonly #former: Windows;
 
   constructor(current: Windows, former: Windows) {
+    this.reader = current.reader;
     this.#current = current;
     this.#former = former;
+  }
+
+  addUsual(): null {
+    return null;
   }
 
   add(cells: WindowCells, timed: TimedValue, watermarkMs: number, finalMs: number): Added {

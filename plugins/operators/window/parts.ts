@@ -103,7 +103,7 @@ function whole({ state, key, reader }: Group, parts: readonly StoredWindow[]): S
   const pieces = new Pieces(state, key);
   const sum = parts
     .map((part) => reader.takeSum(state, part))
-    .reduce((all, one) => mergeAccumulators(reader.aggregates, all, one, pieces));
+    .reduce((all, one) => mergeAccumulators(reader.rules, all, one, pieces));
   const early = parts.reduce((count, part) => count + (part.early ?? 0), 0);
   return early === 0 ? { sum } : { sum, early };
 }

@@ -47,9 +47,11 @@ export function spanOfId(id: string): Record<'startMs' | 'endMs' | 'version', nu
 /** Without the field `final`. */
 export function dataOf({ key, startMs, endMs, revision, results, isPartial }: WindowResult): Record<string, unknown> {
   const fields = LazyResults.read(results);
-  const data = { key, start: boundText(startMs), end: boundText(endMs), ...fields, ...(revision > 0 && { revision }) };
+  const data: Record<string, unknown> = { key, start: boundText(startMs), end: boundText(endMs), ...fields };
+  if (revision > 0) data.revision = revision;
   // In an rc file, an aggregate may have that name.
-  return isPartial && !('partial' in fields) ? { ...data, partial: true } : data;
+  if (isPartial && !('partial' in fields)) data.partial = true;
+  return data;
 }
 
 /** @param timeMs  for an early result, that of its event */

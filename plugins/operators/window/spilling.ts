@@ -4,7 +4,7 @@ import { hasSets, type Pieces, type Sets } from './pieces.ts';
 
 export interface Aggregate {
   /** @param before  null at first */
-  add(before: unknown, value: unknown, timeMs: number, pieces: Pieces): unknown;
+  add(before: unknown, value: unknown, timed: { readonly timeMs: number }, pieces: Pieces): unknown;
   merge(a: unknown, b: unknown, pieces: Pieces): unknown;
   result(state: unknown, pieces: Pieces): unknown;
   /** At least the length of the JSON of its result. Only for an aggregate that can say so without walking its whole state. */
@@ -47,7 +47,7 @@ export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, 
     return listed.reduce(add, rules.begin([pieces.newSet()], listed[0] as Value));
   };
   return {
-    add(before, given, _timeMs, pieces) {
+    add(before, given, _timed, pieces) {
       const value = given as Value;
       if ((before as Partial<State> | null)?.sets !== undefined) {
         const after = rules.add(before as State, value, pieces);
@@ -55,7 +55,9 @@ export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, 
       }
       const listed = listOf(before);
       if (rules.isUnique && listed.includes(value)) return before;
-      return listed.length < LISTED_MAX ? { listed: [...listed, value] } : addAll(before, [value], pieces);
+      return listed.length < LISTED_MAX
+        ? { listed: listed.toSpliced(listed.length, 0, value) }
+        : addAll(before, [value], pieces);
     },
     merge(a, b, pieces) {
       if (!isSpilled(b)) return addAll(a, listOf(b), pieces);

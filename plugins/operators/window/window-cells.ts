@@ -6,17 +6,21 @@ import { CLOCK_ENTRY } from '../../../core/events/operators/event-clock.ts';
 import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { FirstKey } from '../../../core/events/operators/state-store.ts';
 import type { Timer } from '../../../core/events/operators/time-index.ts';
-import { CHANGE_ENTRY } from './changes.ts';
+import { CHANGE_ENTRY, type Reader, type StoredWindow } from './changes.ts';
 import { NOTES_ENTRY } from './closed-windows.ts';
 import { OPEN } from './due-windows.ts';
 import { firstSeries } from './pane-names.ts';
 import { firstReleased, Pieces } from './pieces.ts';
-import type { Added, Closing, InspectedWindow, TimedValue } from './windows.ts';
+import type { Added, Closing, InspectedWindow, Span, TimedValue, WindowResult } from './windows.ts';
+
+const NO_SPAN: Span = { startMs: 0, endMs: 0 };
 
 export class WindowCells {
   readonly state: StateStore;
   readonly open: Timer;
   readonly clock: Cell;
+  /** The window of the last usual value. A session sets it only for an early result. */
+  span = NO_SPAN;
   readonly #options: Cell;
   readonly #change: Cell;
   readonly #notes: Cell;
@@ -45,8 +49,17 @@ export class WindowCells {
     return steady.options === this.#options.value && steady.notes === this.#notes.value;
   }
 
+  /** Whether it is steady, and has neither panes nor released sets. */
+  isQuietFor(owner: object): boolean {
+    const series = this.#series;
+    const released = this.#released;
+    if ((series.isKnown ? series.key !== undefined : this.hasPanes) || !this.isSteadyFor(owner)) return false;
+    return released.isKnown ? released.key === undefined : !this.hasReleasedSets;
+  }
+
   /** Call it once the owner has recorded its options. */
   onRecorded(owner: object): void {
+    this.span = NO_SPAN;
     this.#steady = { owner, options: this.#options.value, notes: this.#notes.value };
   }
 
@@ -70,7 +83,24 @@ export function windowCells(state: CellStore): WindowCells {
   return new WindowCells(state);
 }
 
+/** For the window of a usual value. */
+export function earlyResultOf(
+  window: StoredWindow,
+  key: string,
+  { state, span: { startMs, endMs } }: Pick<WindowCells, 'state' | 'span'>,
+  reader: Reader,
+): WindowResult {
+  const results = reader.earlyResultsOf(state, key, window);
+  return { key, startMs, endMs, revision: 0, results, isPartial: false, early: window.early };
+}
+
 export interface Windows {
+  readonly reader: Reader;
+  /**
+   * Counts a *usual* value, as most are: it changes one open window under the current options, and no window is due. The state must have
+   * no panes. @returns that window, or null if it has done nothing
+   */
+  addUsual(cells: WindowCells, timed: TimedValue, watermarkMs: number): StoredWindow | null;
   /**
    * @param watermarkMs  windows that end at this time or earlier are closed
    * @param finalMs  `lateMs` counts up to this time, which a hold may keep behind the watermark

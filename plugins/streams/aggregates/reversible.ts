@@ -21,21 +21,18 @@ export interface Bag extends Pick<StateStore, 'get' | 'put' | 'delete' | 'range'
 /** 1 adds a value, and -1 takes it back. */
 export type Sign = 1 | -1;
 
-/** A value's place among the others. */
-export interface Arrival {
-  readonly timeMs: number;
-  /** It rises with each value that the step gets. */
-  readonly number: number;
-}
-
 /** A state is null before the first value. */
 export interface Reversible {
   /** Another aggregate with the same `change`. Stored shares name that one, so whatever knows it can take the value back. */
   readonly storedAs?: 'min';
   /** Its result needs only its state, and is a number or null. */
   readonly isNumeric?: true;
-  /** What to store of that which a window would aggregate. It is never null. @throws for a value that does not fit */
-  partOf(value: unknown, name: string, arrival: Arrival): unknown;
+  /**
+   * What to store of that which a window would aggregate. It is never null.
+   * @param number  rises with each value that the step gets
+   * @throws for a value that does not fit
+   */
+  partOf(value: unknown, name: string, timed: { readonly timeMs: number }, number: number): unknown;
   change(state: unknown, part: unknown, sign: Sign, bag: Bag): unknown;
   result(state: unknown, bag: Bag, rule: AggregateRule): unknown;
 }
@@ -133,7 +130,7 @@ function extreme(direction: Sign): Reversible {
 function byTime(direction: Sign): Reversible {
   return {
     storedAs: 'min',
-    partOf: (value, name, { timeMs, number }) =>
+    partOf: (value, name, { timeMs }, number) =>
       textOfNumber(direction * timeMs) +
       textOfNumber(direction * number) +
       nameable(JSON.stringify(value), `${name}.of`),

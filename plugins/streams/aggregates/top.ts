@@ -6,6 +6,7 @@
  */
 
 import { isMissing } from '../../../core/events/envelope/parts.ts';
+import { TextCache } from '../../../core/kit/text-cache.ts';
 import type { Pieces, SetId } from '../../operators/window/pieces.ts';
 import { type Aggregate, type Spilled, spilling } from '../../operators/window/spilling.ts';
 import type { UserFunction } from '../step.ts';
@@ -27,12 +28,21 @@ interface Weighing {
   readonly mayFall: boolean;
 }
 
+/** What `top` ranks comes again and again. Building its texts would cost more than counting it. */
+const UNWEIGHTED = new TextCache((string): Weighted => [textOfValue(string), 1]);
+/** By a value's text. As JSON, a piece has no separator. */
+const PIECES = new TextCache((text) => JSON.stringify(text));
+/** No longer string is cached. */
+const CACHED_CHARS_MAX = 200;
+
 /** Returns the function that gives a value's `Weighted`, or undefined if the rule leaves it out. */
 export function weighing(name: string, { of, weightOf, mayFall }: Weighing): UserFunction {
   const what = `${name}.weight`;
   return (value, item): Weighted | undefined => {
     const ranked = of(value, item) ?? null;
     if (ranked === null) return undefined;
+    if (weightOf === null && typeof ranked === 'string' && ranked.length <= CACHED_CHARS_MAX)
+      return UNWEIGHTED.of(ranked);
     const weight = weightOf === null ? 1 : checkedWeight(weightOf(value, item), what);
     if (weight === null) return undefined;
     if (weight < 0 && !mayFall) throw new RangeError(`${what} is ${weight}, and may not be negative`);
@@ -58,25 +68,25 @@ export function topOfWindow(max: number): Aggregate {
     begin: (sets) => ({ sets, count: 0, leaders: [] }),
     add(state, { 0: text, 1: weight }, pieces) {
       const { sets, count } = state;
-      // As JSON, it has no separator.
-      const piece = JSON.stringify(text);
+      const piece = PIECES.of(text);
       const leaders = state.leaders.length === Math.min(max, count) ? state.leaders : leadersOf(state, max, pieces);
       const known = pieces.find<number>(sets[0], piece);
       // Only sessions that have merged lately have several sets.
-      const isNew = known === undefined && (sets.length === 1 || !isIn(sets, piece, pieces));
+      const isNew = known === undefined && (sets.length === 1 || !pieces.isIn(sets, piece));
       const share = (known?.value ?? 0) + weight;
       if (known === undefined) pieces.add(sets[0], piece, share);
       else known.set(share);
-      const total: Weighted = sets.length === 1 ? [text, share] : totalOf(sets, piece, pieces);
-      return { sets, count: count + Number(isNew), leaders: raised(leaders, total, max) };
+      const total = sets.length === 1 ? share : totalOf(sets, piece, pieces);
+      const next = raised(leaders, text, total, max);
+      return next === state.leaders && !isNew ? state : { sets, count: count + Number(isNew), leaders: next };
     },
     // It reads the smaller session, so a value is read again only when its session has doubled.
     merge(larger, smaller, pieces) {
       const all = [...larger.sets, ...smaller.sets];
       let [{ count }, leaders] = [larger, leadersOf(larger, max, pieces)];
       for (const piece of piecesIn(smaller.sets, pieces)) {
-        if (!isIn(larger.sets, piece, pieces)) count += 1;
-        leaders = raised(leaders, totalOf(all, piece, pieces), max);
+        if (!pieces.isIn(larger.sets, piece)) count += 1;
+        leaders = raised(leaders, JSON.parse(piece), totalOf(all, piece, pieces), max);
       }
       return { sets: larger.sets, count, leaders };
     },
@@ -97,8 +107,10 @@ const PLACE_CHARS = 50;
 function charsMax(state: unknown): number {
   const { leaders, listed } = (state ?? {}) as Partial<Record<'leaders' | 'listed', readonly Weighted[]>>;
   let chars = 2;
-  for (const one of leaders ?? listed ?? [])
+  for (let all = leaders ?? listed ?? [], at = 0; at < all.length; at += 1) {
+    const one = all[at] as Weighted;
     chars += Number.isFinite(one[1]) ? PLACE_CHARS + 6 * one[0].length : Infinity;
+  }
   return chars;
 }
 
@@ -106,26 +118,26 @@ function charsMax(state: unknown): number {
 function leadersOf({ sets, count, leaders }: Ranking, max: number, pieces: Pieces): readonly Weighted[] {
   if (leaders.length >= Math.min(max, count)) return leaders.length > max ? leaders.slice(0, max) : leaders;
   let found: readonly Weighted[] = [];
-  for (const piece of piecesIn(sets, pieces)) found = raised(found, totalOf(sets, piece, pieces), max);
+  for (const piece of piecesIn(sets, pieces))
+    found = raised(found, JSON.parse(piece), totalOf(sets, piece, pieces), max);
   return found;
 }
 
-/** The leaders, once a value has this total. */
-function raised(leaders: readonly Weighted[], one: Weighted, max: number): readonly Weighted[] {
+/** The leaders, once a value's total has risen to this. */
+function raised(leaders: readonly Weighted[], text: string, total: number, max: number): readonly Weighted[] {
   const last = leaders[max - 1];
-  if (last !== undefined && (last[1] > one[1] || byRank(last, one) < 0)) return leaders;
-  const next: Weighted[] = [];
-  let isPlaced = false;
-  for (const other of leaders) {
-    if (other[0] === one[0]) continue;
-    if (!isPlaced && other[1] <= one[1] && byRank(other, one) >= 0) {
-      next.push(one);
-      isPlaced = true;
-    }
-    next.push(other);
+  if (last !== undefined && (last[1] > total || (last[1] === total && last[0] < text))) return leaders;
+  let at = 0;
+  while (at < leaders.length && (leaders[at] as Weighted)[0] !== text) at += 1;
+  const next = leaders.slice();
+  // A new leader takes the last place, and then moves up like any other.
+  for (at = Math.min(at, max - 1); at > 0; at -= 1) {
+    const other = next[at - 1] as Weighted;
+    if (other[1] > total || (other[1] === total && other[0] < text)) break;
+    next[at] = other;
   }
-  if (!isPlaced) next.push(one);
-  return next.length > max ? next.slice(0, max) : next;
+  next[at] = [text, total];
+  return next;
 }
 
 /** By index, because a pattern would iterate. */
@@ -133,22 +145,14 @@ function byRank(one: Weighted, other: Weighted): number {
   return other[1] - one[1] || Number(one[0] > other[0]) - Number(one[0] < other[0]);
 }
 
-function totalOf(sets: readonly SetId[], piece: string, pieces: Pieces): Weighted {
-  return [JSON.parse(piece), sumOf(sets.map((set) => pieces.get(set, piece)))];
-}
-
-function sumOf(shares: readonly unknown[]): number {
-  return shares.reduce<number>((sum, share) => sum + Number(share ?? 0), 0);
-}
-
-function isIn(sets: readonly SetId[], piece: string, pieces: Pieces): boolean {
-  return sets.some((set) => pieces.get(set, piece) !== undefined);
+function totalOf(sets: readonly SetId[], piece: string, pieces: Pieces): number {
+  return sets.reduce<number>((sum, set) => sum + Number(pieces.get(set, piece) ?? 0), 0);
 }
 
 /** Each once. */
 function* piecesIn(sets: readonly SetId[], pieces: Pieces): Iterable<string> {
   for (const [at, set] of sets.entries()) {
     const earlier = sets.slice(0, at);
-    for (const piece of pieces.namesIn(set)) if (!isIn(earlier, piece, pieces)) yield piece;
+    for (const piece of pieces.namesIn(set)) if (!pieces.isIn(earlier, piece)) yield piece;
   }
 }

@@ -21,29 +21,26 @@ interface Rule {
 
 export class OddAggregates {
   /** The rules that have had no value yet. */
-  readonly #empty: Map<Rule, Absence>;
+  readonly empty: Map<Rule, Absence>;
   readonly #announce: (() => void) | undefined;
 
   constructor(aggregates: AggregateRules, context: StepContext) {
     const rules = Object.entries(aggregates).flatMap(([name, { by, of }]) => (of === null ? [] : { name, by, of }));
-    this.#empty = new Map(rules.filter(({ by }) => by in HAS_VALUE).map((rule) => [rule, new Absence()]));
+    this.empty = new Map(rules.filter(({ by }) => by in HAS_VALUE).map((rule) => [rule, new Absence()]));
     this.#announce = context.followNotices?.(this);
   }
 
-  see(value: Pick<TimedValue, 'part'>): void {
-    if (this.#empty.size > 0) this.#seeEmpty(value);
-  }
-
   *list(): Iterable<Remark> {
-    for (const [{ name, by }, { missesLeft }] of this.#empty) {
+    for (const [{ name, by }, { missesLeft }] of this.empty) {
       const detail = `its ${by} ${name} has got no value: of has returned nothing for its ${LAST_EVENTS}`;
       if (missesLeft <= 0) yield { code: 'empty-aggregate', subject: name, detail };
     }
   }
 
-  #seeEmpty(value: Pick<TimedValue, 'part'>): void {
-    for (const [rule, absence] of this.#empty) {
-      if (HAS_VALUE[rule.by]?.(value.part(rule.of))) this.#empty.delete(rule);
+  /** Needless once no rule is `empty`. */
+  see(value: Pick<TimedValue, 'part'>): void {
+    for (const [rule, absence] of this.empty) {
+      if (HAS_VALUE[rule.by]?.(value.part(rule.of))) this.empty.delete(rule);
       else if (value.part(`data.${rule.name}.where`) !== false) {
         absence.misses += 1;
         if (absence.missesLeft === 0) this.#announce?.();

@@ -10,7 +10,7 @@ import { partitionOfKey, type StateStore } from 'threadkeeper/plugin';
 import { adoptEntry } from '../../../core/events/operators/moved-entries.ts';
 import type { StepEntries, StepScope } from '../step.ts';
 
-const FORMER = '!former';
+export const FORMER = '!former';
 
 interface FormerTime {
   readonly partition: number;

@@ -9,21 +9,14 @@
  */
 
 import { fields, type StateStore, timeKey } from 'threadkeeper/plugin';
+import { type Opener, opened } from '../../../core/events/operators/cells.ts';
 import { DUE_MAX, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { DELETION_MS, wins } from '../../../core/events/state/kept-values.ts';
 import type { StoredRows } from '../../../core/hooks/backfill-access.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import type { AggregateRules } from '../../operators/window/aggregates.ts';
-import {
-  addMember,
-  Groups,
-  type Member,
-  nextNumber,
-  RULE_EFFECTS,
-  removeMember,
-  withGroupEntries,
-} from '../aggregates/groups.ts';
+import { Groups, groupCells, type Member, nextNumber, RULE_EFFECTS, withGroupEntries } from '../aggregates/groups.ts';
 import { shapeOf } from '../changed-steps.ts';
 import { type Item, isoOf } from '../item.ts';
 import { OddAggregates } from '../notices/odd-aggregates.ts';
@@ -35,12 +28,14 @@ import {
   type StepNode,
   type StepScope,
   type StepSetup,
+  type StepState,
   type UserFunction,
   userFunction,
   validated,
   withoutKey,
 } from '../step.ts';
 import { GroupTimes } from './group-times.ts';
+import type { PartedValue } from './rules.ts';
 import { keyIn } from './stateless.ts';
 import { type BytesGuard, bytesGuard } from './undecoded.ts';
 
@@ -100,7 +95,8 @@ class GroupedTable implements Step {
   readonly tidies = true;
   readonly #groupOf: UserFunction;
   readonly #groups: Groups;
-  readonly #setup: StepSetup;
+  readonly #resultOf: ReturnType<Groups['resultsAs']>;
+  readonly #openValue: Opener<PartedValue> = (state) => this.#groups.parts.readerIn(state as StepState);
   readonly #discarded: StepSetup['discarded'];
   readonly #rowsAheadMs: number | null;
   readonly #failsAsBytes: BytesGuard;
@@ -111,7 +107,7 @@ class GroupedTable implements Step {
     const { context, discarded } = setup;
     this.#groupOf = groupOf;
     this.#groups = groups;
-    this.#setup = setup;
+    this.#resultOf = groups.resultsAs({ type: TYPE, context, isOnlyKept: setup.isOnlyKept });
     this.#discarded = discarded;
     this.#rowsAheadMs = setup.rowsAheadMs ?? null;
     this.#failsAsBytes = bytesGuard(setup);
@@ -175,7 +171,7 @@ class GroupedTable implements Step {
     // The new row joins first, so a group that it stays in does not end in between.
     const after: Row =
       item.value === null ? { rankMs, untilMs: Math.floor(nowMs) + DELETION_MS } : this.#joined(item, node);
-    const hasLeft = before?.in !== undefined && removeMember(state, before.in.group, before.in.member);
+    const hasLeft = before?.in !== undefined && opened(state, groupCells).remove(before.in.group, before.in.member);
     setRow(state, key, before, after);
     return [hasLeft ? before.in?.group : undefined, after.in?.group].filter((group) => group !== undefined);
   }
@@ -187,15 +183,17 @@ class GroupedTable implements Step {
     const group = keyIn(given, 'the group');
     if (isErased?.(group, item)) return { rankMs };
     const number = nextNumber(state);
-    const member = addMember(state, group, this.#groups.shareOf(item, state, this.#oddities, number), number);
+    const cells = opened(state, groupCells);
+    const value = opened(state, this.#openValue).read(item);
+    if (this.#oddities.empty.size > 0) this.#oddities.see(value);
+    const member = cells.add(group, this.#groups.shareOf(value, cells, number), number);
     return { rankMs, in: { group, member } };
   }
 
   #emit(node: StepNode, groups: ReadonlySet<string>, times: GroupTimes): void {
     const version = groups.size === 0 ? '' : String(nextNumber(node.state));
-    const results = Array.from(groups, (key) =>
-      this.#groups.resultOf(node.state, { type: TYPE, key, timeMs: times.of(key), version }, this.#setup),
-    );
+    const cells = opened(node.state, groupCells);
+    const results = Array.from(groups, (key) => this.#resultOf(cells, key, times.of(key), version));
     times.store();
     for (const result of results) node.result(result);
   }
@@ -238,7 +236,7 @@ function takeBackErased(state: StateStore): readonly string[] {
   if (!hasErased(state)) return [];
   return state.range(ERASED, PAST_ERASED, ERASED_MAX).flatMap(([name, member]) => {
     state.delete(name);
-    return removeMember(state, groupOfErased(name), member as Member) ? groupOfErased(name) : [];
+    return opened(state, groupCells).remove(groupOfErased(name), member as Member) ? groupOfErased(name) : [];
   });
 }
 

@@ -16,8 +16,7 @@ import {
   NO_RANK,
   windowName,
 } from '../../../core/events/state/kept-values.ts';
-import { type Item, type LentValue, ownItem, withOwnValue, withValue } from '../item.ts';
-import { letterOf } from '../letters.ts';
+import { type Item, type LentValue, ownItem, withValue } from '../item.ts';
 import { isPartial, markedIfReplaced, plainTopicsOf } from '../partial.ts';
 import {
   type Drop,
@@ -35,6 +34,7 @@ import {
 import { storable } from '../stored.ts';
 import { EarlierResults, keyOfEarlierResult } from './earlier-results.ts';
 import { History, keyOfHistoryEntry, spanOf } from './history.ts';
+import { KeptResult, lastingLetterOf } from './kept-result.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
 import { lowestRankAfter, type Origin } from './origin.ts';
 import { objectIn } from './rules.ts';
@@ -48,8 +48,6 @@ interface KeepParts {
   readonly history: History | null;
   readonly earlier: EarlierResults | null;
 }
-
-type Unbuilt = Pick<LazyResult, 'key' | 'rankMs' | 'charsMax' | 'build'>;
 
 interface Expiry {
   readonly key: string;
@@ -129,7 +127,8 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     times?.put(node.state, item.key, null, item.timeMs);
     // `scan` has already checked a draft that it lends.
     const { lent } = item;
-    if (lent !== undefined) return node.leave({ event, topic: null, kept: keptDraft(table, item, lent, place) });
+    if (lent !== undefined)
+      return node.leave({ event, topic: null, kept: new KeptDraft(item, lent).keptIn(table, place, undefined) });
     const value = storable(item.value, 'the value');
     const mayLack = plainTopics !== null && (node.state.limits.missed ?? node.state.outdatedMs) !== undefined;
     const own = mayLack ? markedIfReplaced(item, plainTopics, node.state) : item;
@@ -147,7 +146,7 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     const { key, timeMs, window } = result;
     times?.put(node.state, key, null, timeMs);
     const change = window === null ? undefined : history?.addEarly(key, window, node);
-    node.leave({ event, topic: null, kept: new KeptResult(table, result, place, change) });
+    node.leave({ event, topic: null, kept: result.keptIn(table, place, change) });
   };
   const ofTimes = times?.members('time of the kept value');
   return {
@@ -205,45 +204,21 @@ class KeptItem implements KeptValue {
   }
 }
 
-/** The batch builds its value only if no later one has replaced it. */
-class KeptResult implements KeptValue {
-  readonly table: string;
-  readonly key: string;
-  readonly charsMax: number;
-  readonly rankMs: number;
-  readonly history: HistoryChange | undefined;
-  readonly #result: Unbuilt;
-  readonly #place: string;
+/** A total of `scan`, which the key's next values will change in place. */
+class KeptDraft extends KeptResult {
+  readonly partial: boolean;
+  readonly #item: Item;
+  readonly #lent: LentValue;
 
-  constructor(table: string, result: Unbuilt, place: string, history: HistoryChange | undefined) {
-    this.table = table;
-    this.key = result.key;
-    this.charsMax = result.charsMax;
-    this.rankMs = result.rankMs;
-    this.history = history;
-    this.#result = result;
-    this.#place = place;
+  constructor(item: Item, lent: LentValue) {
+    super(item.key, item.timeMs, item.rankMs, lent.charsMax);
+    this.partial = isPartial(item);
+    this.#item = item;
+    this.#lent = lent;
+    if (mayBeTooLarge(lent.charsMax)) lent.expectRead();
   }
 
-  get value(): unknown {
-    return this.#result.build().item.value;
+  build(): Result {
+    return { type: 'result', item: this.#item.copy(this.#lent.read()) };
   }
-
-  toEvent(): CloudEvent {
-    return lastingLetterOf(withOwnValue(this.#result.build().item), this.#place);
-  }
-}
-
-function keptDraft(table: string, item: Item, lent: LentValue, place: string): KeptValue {
-  const { charsMax } = lent;
-  if (mayBeTooLarge(charsMax)) lent.expectRead();
-  const build = (): Result => ({ type: 'result', item: item.copy(lent.read()) });
-  const kept = new KeptResult(table, { key: item.key, rankMs: item.rankMs, charsMax, build }, place, undefined);
-  return isPartial(item) ? Object.assign(kept, { partial: true }) : kept;
-}
-
-/** Drops `expiresat`. The state already includes the event, so a redrive must keep the value even after the event has expired. */
-function lastingLetterOf(item: Item, place: string): CloudEvent {
-  const { expiresat: _, ...lasting } = letterOf({ type: 'result', item }, place);
-  return lasting as CloudEvent;
 }

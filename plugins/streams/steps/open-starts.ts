@@ -5,35 +5,15 @@
 
 import type { StepContext } from 'threadkeeper/plugin';
 import type { Remark } from '../../../core/events/notices/remarks.ts';
-import { earlier } from '../../../core/events/operators/timed-operator.ts';
-import { STARTS } from '../../operators/window/sessions.ts';
+import type { Timer } from '../../../core/events/operators/time-index.ts';
 import { isoOf } from '../item.ts';
-import type { Step, StepScope } from '../step.ts';
+import type { StepScope } from '../step.ts';
 
 const LONG_MS = 86_400_000;
 /** Each value and each tick renews what is known of a partition. Without any for so long, it has gone to another process. */
 const KNOWN_MS = 60_000;
 
-export function withOpenStarts(step: Step, context: StepContext): Step {
-  const sessions = new LongSessions(context);
-  return {
-    ...step,
-    push(item, node, side) {
-      step.push(item, node, side);
-      sessions.look(node);
-    },
-    takeDue(node) {
-      step.takeDue?.(node);
-      sessions.look(node);
-    },
-    outlook(state) {
-      const [own, startMs] = [step.outlook?.(state) ?? null, STARTS.firstMs(state)];
-      return own && { ...own, pending: earlier(own.pending, { timeMs: startMs, fromMs: startMs }) };
-    },
-  };
-}
-
-class LongSessions {
+export class LongSessions {
   readonly #clock: StepContext['clock'];
   readonly #announce: (() => void) | undefined;
   readonly #byPartition = new Map<
@@ -46,10 +26,10 @@ class LongSessions {
     this.#announce = followNotices?.(this);
   }
 
-  look({ state, partition, watermarkMs }: StepScope): void {
-    const [first] = watermarkMs - STARTS.firstMs(state) >= LONG_MS ? STARTS.peek(state, 1) : [];
+  look({ partition, watermarkMs }: StepScope, starts: Timer): void {
+    const first = watermarkMs - starts.firstMs >= LONG_MS ? starts.first() : undefined;
     if (first === undefined) {
-      this.#byPartition.delete(partition);
+      if (this.#byPartition.size > 0) this.#byPartition.delete(partition);
       return;
     }
     const isNew = this.#byPartition.get(partition)?.key !== first.rest;

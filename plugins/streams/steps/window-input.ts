@@ -17,11 +17,16 @@ export const REVISION_ATTRIBUTE = 'revision';
 
 const EARLY_ID = /Z\/[-+\d]+T[\d:.]+Z~e\d/;
 
+const OURS = '/pipelines/';
+
 const ADVICE = 'Put a filter before this window that passes only the results with final and without revision';
 
 /** @returns whether the item has failed, because another stream's window has written it, and its next result replaces it */
 export function failsAsRepeat(item: Item, node: StepNode, setup: StepSetup): boolean {
-  const kind = repeatIn(item);
+  const value = item.value as Partial<Record<'final' | 'revision', unknown>> | null;
+  // Most events have no such source, and their ids are not decoded.
+  const mayRepeat = value?.final === false || value?.revision !== undefined || item.origin.source.startsWith(OURS);
+  const kind = mayRepeat ? repeatIn(item) : null;
   if (kind === null) return false;
   failAlone(
     item,
@@ -39,8 +44,7 @@ function repeatIn(item: Item): 'early' | 'amended' | null {
     const isResult = [value.key, value.start, value.end].every((field) => typeof field === 'string');
     if (isResult && item.isOriginal) return value.final === false ? 'early' : 'amended';
   }
-  // Most events have no such source, and their ids are not decoded.
-  if (!item.origin.source.startsWith('/pipelines/')) return null;
+  if (!item.origin.source.startsWith(OURS)) return null;
   const { id } = item.origin;
   if (!id.includes('Z~')) return null;
   return EARLY_ID.test(id) ? 'early' : item.cause[REVISION_ATTRIBUTE] === undefined ? null : 'amended';

@@ -1,7 +1,7 @@
 import { NO_STATE } from '../../../../../core/events/operators/state-table.ts';
 import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
-import { type Accumulator, accumulate, resultsOf } from '../../../../../plugins/operators/window/aggregates.ts';
+import { type Accumulator, accumulate, listOf, resultsOf } from '../../../../../plugins/operators/window/aggregates.ts';
 import window from '../../../../../plugins/operators/window/index.ts';
 import { Pieces } from '../../../../../plugins/operators/window/pieces.ts';
 import { operatorBench, second } from '../../../../support/operator-bench.ts';
@@ -179,9 +179,9 @@ windows('an open window keeps its extreme value if a deploy adds or removes take
   const partsOf = (data: number) => (name: string) => (name === 'id' ? `e${data}` : data);
   const pieces = new Pieces(NO_STATE, '');
   const add = (take: string | null, sum: Accumulator | null, value: number, timeMs: number) =>
-    accumulate(rules(take), sum, { key: '', timeMs, id: '', part: partsOf(value) }, pieces);
+    accumulate(listOf(rules(take)), sum, { key: '', timeMs, id: '', part: partsOf(value) }, pieces);
   const result = (before: string | null, after: string | null, value: number) =>
-    resultsOf(rules(after), add(after, add(before, null, 5, 0), value, 1), pieces).top;
+    resultsOf(listOf(rules(after)), add(after, add(before, null, 5, 0), value, 1), pieces).top;
   assert.equal([result('id', null, 3), result(null, 'id', 3), result(null, 'id', 7)], [5, null, 'e7']);
 });
 

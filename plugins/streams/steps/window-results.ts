@@ -1,0 +1,131 @@
+/** Turns the results of the step `window` into items. An early result that only `keep` reads is built later, if at all (E726). */
+
+import type { StateStore } from 'threadkeeper/plugin';
+import { charsMaxOf } from '../../../core/events/state/kept-values.ts';
+import type { Accumulator, NamedRule } from '../../operators/window/aggregates.ts';
+import type { Reader, StoredWindow } from '../../operators/window/changes.ts';
+import { dataOf, idOf } from '../../operators/window/results.ts';
+import { earlyResultOf, type WindowCells } from '../../operators/window/window-cells.ts';
+import { LazyResults, type Results, type Span, type WindowResult } from '../../operators/window/windows.ts';
+import { type Item, ownItem, withCause } from '../item.ts';
+import { asPartial } from '../partial.ts';
+import type { LazyResult, Result, StepSetup } from '../step.ts';
+import { KeptResult } from './kept-result.ts';
+import { REVISION_ATTRIBUTE } from './window-input.ts';
+
+export const WINDOW_TYPE = 'window';
+/** The JSON of a result has its bounds, and this much more for each rule. */
+const [FRAME_CHARS, NUMBER_CHARS] = [120, 25];
+
+export class WindowResults {
+  readonly reader: Reader;
+  /** The fields that are 0 without values. */
+  readonly #sums: readonly string[];
+  readonly #setup: StepSetup;
+  readonly #frameChars: number;
+  /** The rules whose results may be longer than a number, or not finite. */
+  readonly #measured: readonly NamedRule[];
+
+  constructor(reader: Reader, sums: readonly string[], setup: StepSetup) {
+    this.reader = reader;
+    this.#sums = sums;
+    this.#setup = setup;
+    this.#measured = reader.rules.filter(({ rule }) => rule.by !== 'distinct' && rule.by !== 'count');
+    this.#frameChars = reader.rules.reduce(
+      (chars, { name }) => chars + charsMaxOf(name) + 2 + NUMBER_CHARS,
+      FRAME_CHARS + NUMBER_CHARS,
+    );
+  }
+
+  /** The early result of a usual value. */
+  early(item: Item, cells: WindowCells, window: StoredWindow): Result | LazyResult {
+    const { key } = item;
+    const charsMax = this.reader.mayBeLazy ? this.#charsMaxOf(key, null, window.sum) : Infinity;
+    if (charsMax < Infinity) return new EarlyResult(item, charsMax, cells, window, this);
+    return this.of(earlyResultOf(window, key, cells, this.reader), item.timeMs);
+  }
+
+  /** Any result that a value has led to. */
+  of(result: WindowResult, timeMs: number): Result | LazyResult {
+    const { key, results, early } = result;
+    if (early === undefined || result.isPartial) return this.build(result, timeMs);
+    const isLazy = results instanceof LazyResults;
+    const charsMax = isLazy ? this.#charsMaxOf(key, null, results.sum) : this.#charsMaxOf(key, results, {});
+    return charsMax === Infinity ? this.build(result, timeMs) : new UnbuiltResult(result, timeMs, charsMax, this);
+  }
+
+  /** At least the length of a result's JSON. Infinity if it cannot be lazy, as when a sum has overflown, and `keep` will refuse it. */
+  #charsMaxOf(key: string, results: Results | null, sum: Accumulator): number {
+    if (!this.#setup.isOnlyKept || key === '') return Infinity;
+    let chars = this.#frameChars + charsMaxOf(key);
+    if (results !== null) return chars + charsMaxOf(results);
+    for (let at = 0; at < this.#measured.length; at += 1) {
+      const { name, aggregate } = this.#measured[at] as NamedRule;
+      const state = sum[name];
+      if (!Number.isFinite(state)) chars += (aggregate.charsMax ?? charsMaxOf)(state);
+    }
+    return chars;
+  }
+
+  /**
+   * A final result has the window's last instant, so that it counts in the larger window that contains this one.
+   * @param earlyMs  the time of an early result
+   */
+  build(result: WindowResult, earlyMs: number): Result {
+    const { key, endMs, isPartial, revision } = result;
+    const { context, keeping } = this.#setup;
+    const isFinal = result.early === undefined;
+    // A table must not depend on the order in which the values have come.
+    const isAmended = keeping === null && revision > 0;
+    const value = dataOf(isAmended || revision === 0 ? result : { ...result, revision: 0 });
+    value.final = isFinal;
+    for (const name of this.#sums) value[name] ??= 0;
+    const timeMs = isFinal ? (result.timeMs ?? endMs - 1) : earlyMs;
+    const item = ownItem(context, WINDOW_TYPE, { value, key, timeMs, id: idOf(result, context.round) }, endMs - 1);
+    const own = isAmended ? withCause(item, { ...item.cause, [REVISION_ATTRIBUTE]: revision }) : item;
+    return { type: 'result', item: isPartial ? asPartial(own) : own, canWait: isFinal };
+  }
+}
+
+/** It has only its window as that was stored, which never changes. */
+class EarlyResult extends KeptResult {
+  declare readonly window: Span;
+  declare readonly stored: StoredWindow;
+  declare readonly state: StateStore;
+  declare readonly maker: WindowResults;
+
+  constructor(
+    { key, timeMs }: Item,
+    charsMax: number,
+    { state, span }: WindowCells,
+    stored: StoredWindow,
+    maker: WindowResults,
+  ) {
+    super(key, timeMs, span.endMs - 1, charsMax);
+    this.window = span;
+    this.stored = stored;
+    this.state = state;
+    this.maker = maker;
+  }
+
+  build(): Result {
+    const { key, stored, state, window: span, maker } = this;
+    return maker.build(earlyResultOf(stored, key, { state, span }, maker.reader), this.timeMs);
+  }
+}
+
+/** The same for a value that is not usual. */
+class UnbuiltResult extends KeptResult {
+  override readonly window: WindowResult;
+  readonly maker: WindowResults;
+
+  constructor(result: WindowResult, timeMs: number, charsMax: number, maker: WindowResults) {
+    super(result.key, timeMs, result.endMs - 1, charsMax);
+    this.window = result;
+    this.maker = maker;
+  }
+
+  build(): Result {
+    return this.maker.build(this.window, this.timeMs);
+  }
+}
