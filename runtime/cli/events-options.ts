@@ -7,7 +7,7 @@ import { messageOf } from '../../core/kit/errors.ts';
 import { parseJsonInput } from '../../core/kit/json-text.ts';
 import { parseKafkaAddress } from '../events/moves.ts';
 import { wallMs } from '../kit/clock.ts';
-import type { ReleaseMode } from '../pipelines/event-path/executor.ts';
+import type { ReleaseMode } from '../pipelines/event-path/fates.ts';
 import { askingCommand, type RunCommand, withProcessOptions } from './base/client-port.ts';
 import { wholeNumber } from './base/start-options.ts';
 import { addFilter, FILTER_HELP, PLACE_HELP, parseEventTime, parsePlace, parseTimeOrAge } from './events/arguments.ts';

@@ -58,7 +58,7 @@ import { observeFeed, observeWithPositions } from './base/topics/observe.ts';
 import type { Topic } from './base/topics/topic.ts';
 import { checkCall } from './call-options.ts';
 import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
-import type { ReleaseMode } from './event-path/executor.ts';
+import type { ReleaseMode } from './event-path/fates.ts';
 import { type Admission, admitted, NO_CATALOG } from './lifecycle/catalog-access.ts';
 import { Lifecycle } from './lifecycle/lifecycle.ts';
 import { sourceWaits } from './lifecycle/make-pipeline.ts';

@@ -66,12 +66,12 @@ const PIPELINE_FOLDERS = [
   ...grouped({
     'pipelines/base': 'plugins schemas pipeline-status.ts memory effects topics handler config state',
     'pipelines/event-path':
-      'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts',
+      'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts event-hooks.ts driver.ts fates.ts gates.ts executor.ts',
     'pipelines/keys': '* unhandled key-streams',
     'pipelines/tasks': '* tenants requests',
     'pipelines/runs': 'decisions failed-runs.ts keep-times.ts outdated-labels.ts expiry run-engine.ts',
     'pipelines/sink': '*',
-    streams: 'tables calls operators growth feeders inputs threads worker-side',
+    streams: 'tables calls operators loop growth feeders inputs threads worker-side',
     'pipelines/lifecycle': '*',
     'pipelines/operations': 'reload reprocess notices keys time',
   }),

@@ -5,7 +5,7 @@
 
 import { perform } from '../../app/calls/link/admin-calls.ts';
 import type { ParkedEvent, PipelineStatus } from '../../pipelines/base/pipeline-status.ts';
-import type { ReleaseMode } from '../../pipelines/event-path/executor.ts';
+import type { ReleaseMode } from '../../pipelines/event-path/fates.ts';
 import { type AskFlags, ask, asking, askStream } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { explainNoChange, formatTable, printable } from '../base/printing.ts';

@@ -25,7 +25,7 @@ import {
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
 import type { Note, NoteChange } from '../../../core/events/state/record-format.ts';
 import { instantOf } from '../../events/shared/seams.ts';
-import type { HandlerRunner } from '../base/handler/handler-runner.ts';
+import type { Runner } from '../base/handler/handler-runner.ts';
 import type { SinkContext } from '../base/handler/sink-context.ts';
 import { type Commit, type Commits, writerFor } from '../event-path/commit/commit.ts';
 import { redrivesPath } from '../event-path/dead-letters/resend.ts';
@@ -42,7 +42,7 @@ export type TopicEnds = Pick<CancelMark, 'topicId' | 'ends' | 'inputs'>;
 
 interface CancelsOptions extends SinkContext {
   readonly intake: PartitionView & Pick<Intake, 'pipeline' | 'scheduler' | 'store' | 'feed' | 'isUpToDate' | 'loads'>;
-  readonly runner: Pick<HandlerRunner, 'unit' | 'recall' | 'abort'>;
+  readonly runner: Pick<Runner, 'unit' | 'recall' | 'abort'>;
   readonly commits: Commits;
   readonly isRunning: () => boolean;
 }

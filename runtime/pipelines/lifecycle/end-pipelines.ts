@@ -83,7 +83,7 @@ async function drainAll(all: readonly Ending[], stopped: Promise<unknown>, optio
   await until(() => !options.isPublishing(), { everyMs: POLL_MS, endMs: startedMs + PUBLISH_MS });
   // A handler may have sent events to a pipeline that was already idle.
   // And a window may have waited for a pipeline that has become idle since, without sending anything.
-  const isHeld = (): boolean => all.some(({ pipeline }) => pipeline.stages.sink?.sink.clocks?.heldTimes().length);
+  const isHeld = (): boolean => all.some(({ pipeline }) => pipeline.stages.sink?.loop?.clocks?.heldTimes().length);
   let wasQuiet = false;
   for (const againMs = monotonicMs(); ends.some(({ isInTime }) => isInTime);) {
     const isQuiet = published === countPublished();

@@ -18,12 +18,12 @@ import { backedUpReply } from '../../events/shared/backed-up-reply.ts';
 import { reportingWait } from '../../kit/plugin-phases.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { workerLimitOf } from '../../kit/thread-memory.ts';
-import { OperatorRunner } from '../../streams/operators/operator-runner.ts';
+import { StreamLoop } from '../../streams/loop/stream-loop.ts';
 import type { OperatorStates } from '../../streams/tables/operator-states.ts';
 import { type CheckedPipeline, hasKeyState, keptTablesOf, perKeyWarning } from '../base/config/check-pipelines.ts';
 import { type GeneratorLease, placeOf, runsHere } from '../base/config/sharing.ts';
 import { codeDigestOf } from '../base/config/step-facts.ts';
-import type { HandlerRunner } from '../base/handler/handler-runner.ts';
+import type { Runner } from '../base/handler/handler-runner.ts';
 import type { StepName } from '../base/handler/outcome.ts';
 import { HandlerWatches } from '../base/handler/watches.ts';
 import type { MemoryWatch } from '../base/memory/memory-watch.ts';
@@ -33,6 +33,8 @@ import type { Topic } from '../base/topics/topic.ts';
 import type { CrashGuard } from '../event-path/crashes/crash-guard.ts';
 import { DeadLetters, type LettersTopic } from '../event-path/dead-letters/dead-letters.ts';
 import { redrivesPath } from '../event-path/dead-letters/resend.ts';
+import type { Driver } from '../event-path/driver.ts';
+import { Executor } from '../event-path/executor.ts';
 import { Intake } from '../event-path/intake/intake.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../event-path/source/checkpoint.ts';
 import { GeneratorHealth } from '../event-path/source/generator-health.ts';
@@ -43,6 +45,7 @@ import { TimelineWriter } from '../event-path/timeline-writer.ts';
 import { batchWarnings } from '../sink/batch-settings.ts';
 import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
+import type { SinkOptions } from '../sink/sink-parts.ts';
 import { isFair } from '../tasks/tenants/fairness.ts';
 import type { Advances } from './advances.ts';
 import type { PendingConversion } from './catalog-access.ts';
@@ -346,10 +349,10 @@ async function makeSink(
     });
   }
   checkLimits(checked, intake, services);
-  const { runner, states: known, orders } = await makeRunner(checked, { intake, states }, services);
+  const { runner, driverOf } = await makeRunner(checked, { intake, states }, services);
   const { threads = 0, memoryMiB = 0 } = checked.handler?.config ?? {};
   store.mirror.indexPhases(checked.handler?.view?.runs?.standingOf);
-  const sink = new Sink({
+  const options: SinkOptions = {
     pipeline,
     step: { plugin, hook },
     handler: handling,
@@ -375,11 +378,12 @@ async function makeSink(
     codeDigest: checked.handler === null ? undefined : () => codeDigestOf(checked, seams.clock),
     hooks,
     seams,
-  });
+  };
+  const sink = new Sink(options, driverOf);
   // Using the class loads its module, which an app without operators does not need.
-  const hasOperators = checked.operators.length > 0 && runner instanceof OperatorRunner;
-  const growth = hasOperators ? await growthOf(checked, { sink, runner }, services) : null;
-  sink.growth = growth;
+  const loop = checked.operators.length > 0 && sink.driver instanceof StreamLoop ? sink.driver : null;
+  const growth = loop && (await growthOf(checked, { sink, loop }, services));
+  if (loop !== null) loop.growth = growth;
   const limits = new SinkLimits(sink, checked, contextOf(storedName, topic.name, services));
   await limits.watch().catch(async (cause: unknown) => {
     await sink.close();
@@ -395,7 +399,15 @@ async function makeSink(
     for (const text of batchWarnings({ handler: handling, inFlightMax: inFlightMaxOf(checked), intake, runner }))
       seams.log.warn(text);
   };
-  return { sink, growth, limits, states: known, orders, ready };
+  return {
+    sink,
+    loop,
+    growth,
+    limits,
+    states: loop?.runner.states ?? null,
+    orders: loop?.runner.orders ?? null,
+    ready,
+  };
 }
 
 /** @throws PluginError if its topic does not allow its limits */
@@ -419,19 +431,18 @@ async function makeRunner(
   checked: CheckedPipeline,
   { intake, states }: { readonly intake: Intake; readonly states: OperatorStates | null },
   services: PipelineServices,
-): Promise<{ readonly runner: HandlerRunner } & Pick<SinkStage, 'states' | 'orders'>> {
+): Promise<{ readonly runner: Runner; readonly driverOf: (sink: Sink) => Driver }> {
   const { config, handler, operators } = checked;
   const round = services.rounds.of(config.storedName);
   const context = { ...contextOf(config.storedName, config.topic, services), ...(round && { round }) };
   if (operators.length > 0) {
     const runner = await makeStreamRunner({ checked, intake, context, states }, services);
-    return { runner, states: runner.states, orders: runner.orders };
+    return { runner, driverOf: (sink) => new StreamLoop(sink, runner) };
   }
   if (handler === null) throw new Error(`pipeline ${config.name} has neither operators nor a handler`);
   const pipelineNames = [config.name, ...config.formerNames].concat(config.splitFrom ?? []);
-  return {
-    runner: await handler.open({ ...context, pipelineNames, isShared: intake.store.isShared }),
-    states: null,
-    orders: null,
-  };
+  const runner = await handler.open({ ...context, pipelineNames, isShared: intake.store.isShared });
+  const driverOf = ({ parts: { path, batchWait, fates }, onOutcomes }: Sink) =>
+    new Executor({ ...path, runner, batchWait, hooks: services.hooks }, fates, onOutcomes);
+  return { runner, driverOf };
 }

@@ -18,6 +18,7 @@ import { Corrections, contextWith } from '../../streams/inputs/corrections.ts';
 import { feedSteps } from '../../streams/inputs/feed-steps.ts';
 import { InputsTopic } from '../../streams/inputs/inputs-topic.ts';
 import type { CopyServices } from '../../streams/inputs/old-merged-topic.ts';
+import type { StreamLoop } from '../../streams/loop/stream-loop.ts';
 import type { DiscardsByPipeline } from '../../streams/operators/discards.ts';
 import { InputGaps } from '../../streams/operators/input-gaps.ts';
 import { followRetention } from '../../streams/operators/input-retention.ts';
@@ -200,10 +201,11 @@ async function makeRunnerOn(
 /** Null unless the operators have a change log, and their topic can grow. */
 export async function growthOf(
   { config }: CheckedPipeline,
-  { sink, runner: { links, states } }: { readonly sink: Sink; readonly runner: OperatorRunner },
+  { sink, loop }: { readonly sink: Sink; readonly loop: StreamLoop },
   services: StreamServices,
 ): Promise<SinkStage['growth']> {
   const { subscription, store, topic } = sink.intake;
+  const { links, states } = loop.runner;
   const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
   if (!hasChangeLog || !subscription.hasAssignments || topic.propagator.bounds === undefined) return null;
   // The topic of a merge never grows, but the deploy that begins the merge has tables to join.
@@ -212,5 +214,5 @@ export async function growthOf(
   const writer = writerOf(config.storedName, services, { part, subscription });
   const round = services.rounds.of(config.storedName) ?? null;
   const isReplaying = (): boolean => services.rounds.stopsOf(config.storedName) !== null;
-  return new StateGrowth({ config, sink, links, states, writer, round, isReplaying, services });
+  return new StateGrowth({ config, sink, loop, links, states, writer, round, isReplaying, services });
 }

@@ -14,6 +14,7 @@ import type { Clock, PluginLog } from '../../../core/hooks/steps.ts';
 import { pluginMessageOf } from '../../../core/kit/errors.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { StateGrowth } from '../../streams/growth/state-growth.ts';
+import type { StreamLoop } from '../../streams/loop/stream-loop.ts';
 import type { TimeOrders } from '../../streams/operators/time-orders.ts';
 import type { OperatorStates } from '../../streams/tables/operator-states.ts';
 import type { FlowState, HealthSigns, ParkedEvent, PipelineStatus, SinkStatus } from '../base/pipeline-status.ts';
@@ -43,6 +44,8 @@ export interface SourceStage {
 
 export interface SinkStage {
   readonly sink: Sink;
+  /** Null without operators. */
+  readonly loop: StreamLoop | null;
   /** Null unless its operators have state that a growth would move. */
   readonly growth: StateGrowth | null;
   readonly limits: SinkLimits;
@@ -499,7 +502,7 @@ export class Pipeline {
     const sink = this.#sink?.report.status() ?? NO_SINK;
     const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
-    const held = this.#stages.sink?.orders?.heldTimes(this.name) ?? this.#sink?.clocks?.heldTimes() ?? [];
+    const held = this.#stages.sink?.orders?.heldTimes(this.name) ?? this.#stages.sink?.loop?.clocks?.heldTimes() ?? [];
     const unwritten =
       problem === null ? null : ({ cause: 'commit-waits', detail: `its topic cannot be written: ${problem}` } as const);
     const letter = this.letters.list().at(-1);

@@ -132,13 +132,12 @@ export class Statuses {
 
   /** What `status` adds for a pipeline with operators. */
   #streamStatusOf(pipeline: Pipeline, { state }: PipelineStatus): Partial<PipelineStatus> {
-    const sink = pipeline.stages.sink?.sink;
-    const runner = sink?.parts.options.runner;
-    if (sink === undefined || runner?.report === undefined) return {};
+    const { sink, loop } = pipeline.stages.sink ?? {};
+    if (sink === undefined || loop == null) return {};
     const tables = this.#running.services.keyStates.get(pipeline.name)?.tables ?? [];
     const waitOf = (waiter: 'merge' | 'idle') =>
       this.#running.feederWaits?.causeAfter(NOTED_WAIT_MS, pipeline, waiter) ?? null;
-    return runner.report({
+    return loop.runner.report({
       isPaused: state === 'paused',
       parkedPartitions: pipeline.parked().map(({ partition }) => partition),
       mergeWait: waitOf('merge'),

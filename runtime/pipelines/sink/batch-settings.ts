@@ -2,14 +2,14 @@
 
 import { BatchWait } from '../../../core/events/scheduling/batch-wait.ts';
 import { type HandlingConfig, type WithWritten, WRITTEN } from '../base/config/pipeline-config.ts';
-import type { HandlerRunner } from '../base/handler/handler-runner.ts';
+import type { Runner } from '../base/handler/handler-runner.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
 
 interface BatchFacts {
   readonly handler: HandlingConfig & WithWritten;
   readonly inFlightMax: number;
   readonly intake: Intake;
-  readonly runner: HandlerRunner;
+  readonly runner: Runner;
 }
 
 /** Null if batches start at once. */

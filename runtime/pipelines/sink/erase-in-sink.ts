@@ -14,10 +14,11 @@ import { deliveryIn, type StoreRecord, type WaitingEvent } from '../../../core/e
 import { isTaskNote, valueIn } from '../../../core/events/tasks/task-record.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { takeTurn } from '../../kit/take-turn.ts';
-import type { HandlerRunner } from '../base/handler/handler-runner.ts';
+import type { Runner } from '../base/handler/handler-runner.ts';
 import { removalOf } from '../base/state/pipeline-store.ts';
 import { type Commits, type RecordsCommit, type RecordWriter, writerFor } from '../event-path/commit/commit.ts';
-import type { Executor } from '../event-path/executor.ts';
+import type { EntryEraser } from '../event-path/driver.ts';
+import type { Fates } from '../event-path/fates.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
 
 /** Tombstones in one commit, unless the topic takes fewer at once. */
@@ -50,8 +51,9 @@ interface Search {
 
 interface EraseParts {
   readonly intake: Pick<Intake, 'scheduler' | 'store' | 'feed' | 'partitionOf' | 'loaded' | 'loads'>;
-  readonly runner: Pick<HandlerRunner, 'recall' | 'abort' | 'erase'>;
-  readonly executor: Pick<Executor, 'commitResult'>;
+  readonly runner: Pick<Runner, 'recall' | 'abort'>;
+  readonly eraseEntries: EntryEraser | undefined;
+  readonly fates: Pick<Fates, 'commitResult'>;
   readonly commits: Commits;
   readonly view: StateView | undefined;
   readonly clock: Clock;
@@ -63,7 +65,7 @@ interface EraseParts {
 
 /** @throws Error if its commits keep being refused */
 export async function eraseInSink(keys: KeySelection, parts: EraseParts): Promise<void> {
-  const { intake, runner, executor, commits, signal, nextChange } = parts;
+  const { intake, eraseEntries, fates, commits, signal, nextChange } = parts;
   const { mirror } = intake.store;
   let [pending, refusals] = [0, 0];
   const onSettled = (isCommitted: boolean): void => {
@@ -95,10 +97,10 @@ export async function eraseInSink(keys: KeySelection, parts: EraseParts): Promis
     search.hasFound ||= isBusy || pending > 0;
     const isClean = search.scan?.isDone === true && !search.hasFound;
     if (search.scan?.isDone) search = { scan: null, hasFound: false };
-    const outcome = isClean ? await runner.erase?.(keys) : null;
+    const outcome = isClean ? await eraseEntries?.() : null;
     if (outcome != null) {
       pending += 1;
-      executor.commitResult(outcome, onSettled);
+      fates.commitResult(outcome, onSettled);
     }
     if (pending === 0 && isClean) return;
     do await (pending > 0 || isBusy ? nextChange() : takeTurn(parts.clock));

@@ -7,7 +7,7 @@ import type { HandlingLimits } from '../../../core/events/scheduling/handling-li
 import type { Scheduler } from '../../../core/events/scheduling/scheduler.ts';
 import { type LateTimers, STALL_MS, type Stall } from '../../../core/events/scheduling/stall.ts';
 import { systemTimer } from '../../events/shared/seams.ts';
-import type { HandlerRunner } from '../base/handler/handler-runner.ts';
+import type { Runner } from '../base/handler/handler-runner.ts';
 import type { SinkContext } from '../base/handler/sink-context.ts';
 import type { SinkReport } from './sink-status.ts';
 
@@ -26,7 +26,7 @@ export interface Flow {
 
 interface FlowMonitorOptions extends SinkContext {
   readonly flow: Flow;
-  readonly runner: HandlerRunner;
+  readonly runner: Runner;
   readonly scheduler: Scheduler;
 }
 

@@ -7,9 +7,9 @@ import { type Reply, refusal } from '../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-events.ts';
 import type { TaskStage } from '../../../core/hooks/key-access.ts';
-import type { EntryKeyFinders, InspectedState, InspectRequest } from '../base/handler/handler-runner.ts';
 import { IS_IN_BACKOFF, IS_TASK_UNCERTAIN, TASK_STAGE } from '../base/handler/key-reads.ts';
-import type { ReleaseMode } from '../event-path/executor.ts';
+import type { EntryEraser } from '../event-path/driver.ts';
+import type { ReleaseMode } from '../event-path/fates.ts';
 import { hasBackoff, isTaskUncertain, stageOf } from '../tasks/task-stage.ts';
 import { eraseInSink } from './erase-in-sink.ts';
 import type { SinkLoop } from './sink-loop.ts';
@@ -82,7 +82,7 @@ export class SinkKeys {
   async release(selection: ParkedSelection, mode: ReleaseMode): Promise<number> {
     this.#parts.intake.dropReassigned();
     let over = 0;
-    const count = this.#parts.executor.release(selection, mode, () => (over += 1));
+    const count = this.#parts.fates.release(selection, mode, () => (over += 1));
     this.#parts.intake.guard?.onReleased();
     this.#loop.onChange();
     await this.#loop.until(() => mode === 'retry' || over === count);
@@ -120,40 +120,24 @@ export class SinkKeys {
     return this.#parts.tasks === null ? 'waiting' : stageOf(this.#parts.tasks, this.#parts.intake, key, name);
   }
 
-  get entryKeyFinders(): EntryKeyFinders | undefined {
-    return this.#parts.options.runner.entryKeyFinders;
-  }
-
-  held(request: InspectRequest): Promise<InspectedState> | undefined {
-    return this.#parts.options.runner.held?.(request);
-  }
-
   /** Ends the events of these keys, and deletes their records. Close the intake's gate first. Resolves early on closing. */
   async erase(keys: KeySelection): Promise<void> {
-    const { tasks, intake, executor, committer, disk } = this.#parts;
-    const { runner } = this.#parts.options;
-    if (this.#sink.growth?.isHolding) await this.#loop.until(() => !this.#sink.growth?.isHolding);
-    this.#loop.isErasingEntries = runner.erase !== undefined;
+    const { tasks, intake, fates, committer, disk, options } = this.#parts;
+    const nextChange = (): Promise<void> => {
+      this.#loop.onChange();
+      return this.#loop.nextChange();
+    };
+    const onDropped = (deliveries: readonly Delivery[]): void => this.onErased(deliveries);
+    const parts = { ...options, fates, commits: committer, clock: options.seams.clock, onDropped, nextChange };
+    const erase = (eraseEntries?: EntryEraser) => eraseInSink(keys, { ...parts, eraseEntries });
     tasks?.onErasing(keys);
     const liftLimit = committer.patience.limit({ late: AbortSignal.abort(), keys });
     try {
-      if (this.#loop.isErasingEntries) await this.#loop.until(() => !this.#loop.isHandling);
-      await eraseInSink(keys, {
-        ...this.#parts.options,
-        executor,
-        commits: committer,
-        clock: this.#parts.options.seams.clock,
-        onDropped: (deliveries) => this.onErased(deliveries),
-        nextChange: () => {
-          this.#loop.onChange();
-          return this.#loop.nextChange();
-        },
-      });
+      await (this.#sink.driver.whileErasing?.(keys, erase) ?? erase());
       if (intake.halted !== null) throw intake.halted;
       this.#parts.options.replies.onErased(keys);
       this.#sink.report.eraseMessages();
     } finally {
-      this.#loop.isErasingEntries = false;
       liftLimit();
       disk.room.forget();
       tasks?.onErasing(null);
@@ -170,7 +154,7 @@ export class SinkKeys {
 
   /** Refuses the requests among erased events. The errors don't go to the reply topic, because they would have the key there. */
   onErased(deliveries: readonly Delivery[]): void {
-    this.#parts.executor.counts.skipped += deliveries.length;
+    this.#parts.fates.counts.skipped += deliveries.length;
     this.#erasedCount += deliveries.length;
     for (const one of deliveries) this.#onFinished(one);
     const refusals = deliveries.flatMap((one) => refusal(one, 'cancelled', 'its key was erased').replies ?? []);

@@ -4,11 +4,9 @@ import { DISK_HOLD_MS } from '../../../core/events/disk/disk-level.ts';
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import { STUCK_MS } from '../../../core/events/scheduling/index-plan.ts';
 import type { Scheduler } from '../../../core/events/scheduling/scheduler.ts';
-import type { Ticker } from '../../../core/hooks/steps.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { instantOf } from '../../events/shared/seams.ts';
 import { Recounts } from '../../kit/test-checks.ts';
-import type { RunnerCalls, TickKind } from '../base/handler/handler-runner.ts';
 import type { Outcome } from '../base/handler/outcome.ts';
 import type { IntakeReader } from '../event-path/intake/intake.ts';
 import { taskCountsOf, UNDECLARED } from '../tasks/task-status.ts';
@@ -17,8 +15,6 @@ import type { SinkParts, SinkState } from './sink-parts.ts';
 
 /** An alarm set for later than this fires early and checks again: delayed events wait for wall time, and the clock may be set. */
 const ALARM_MAX_MS = 60_000;
-/** How often operators can act because time has passed. */
-const TICK_MS = 1000;
 
 /** What the steps of one `onChange` tell later steps. */
 interface Pass {
@@ -38,10 +34,6 @@ interface SinkStep {
 type LoopedSink = SinkState & Flow & Pick<IntakeReader, 'followDecisions'>;
 
 export class SinkLoop {
-  /** While this is true, operators start nothing. */
-  isErasingEntries = false;
-  /** Counts the callers of `whileStill`. The operators start nothing for them either. */
-  stills = 0;
   /** Counts the callers that wait for `isQuiet`. */
   quietWaits = 0;
   readonly #sink: LoopedSink;
@@ -53,15 +45,6 @@ export class SinkLoop {
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
   /** The value of `intake.loads` that `#followLoads` saw last. */
   #loads = 0;
-  /** What the time-based work of operators is doing. */
-  #tick: 'waiting' | 'due' | 'running' = 'waiting';
-  /** What the tick that is due or running is for. */
-  #tickKind: TickKind = 'all';
-  /** When the last tick began. */
-  #tickedMs = 0;
-  #hasReleased = false;
-  /** Whether the last change has left calls or batches of a definition with `mapAsync` under way. */
-  #hasBegun = false;
   /** These functions are called once, at the next change. */
   #waiting: (() => void)[] = [];
 
@@ -71,7 +54,6 @@ export class SinkLoop {
     this.#scheduler = parts.intake.scheduler;
     this.#monitor = new FlowMonitor({ ...parts.options, flow: sink, scheduler: this.#scheduler });
     this.#steps = this.#listSteps().filter((step) => step !== null);
-    parts.options.runner.listen((outcomes) => this.#onOutcomes(outcomes));
   }
 
   /** Does everything that can be done now. Every change ends here. */
@@ -85,17 +67,17 @@ export class SinkLoop {
     }
   }
 
-  #onOutcomes(outcomes: readonly Outcome[]): void {
-    const { executor, intake } = this.#parts;
+  onOutcomes(outcomes: readonly Outcome[]): void {
+    const { fates, intake } = this.#parts;
     if (this.#sink.closing.aborted) return;
-    const { outage } = executor;
+    const { outage } = fates;
     try {
-      executor.onOutcomes(outcomes);
+      fates.onOutcomes(outcomes);
     } catch (error) {
       if (!intake.haltIfBug(error)) throw error;
       return;
     }
-    if (outage === null && executor.outage !== null) this.#monitor.look();
+    if (outage === null && fates.outage !== null) this.#monitor.look();
     this.onChange();
   }
 
@@ -115,17 +97,14 @@ export class SinkLoop {
     for (const one of this.#steps) waitMs = Math.min(waitMs, one.waitMs?.(now, pass) ?? Infinity);
     this.#setAlarm(waitMs, now);
     const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
-    if ((!this.isQuiet && !this.#isTestTick) || isWaiting || (!this.#sink.isPaused && !intake.hasRoom))
+    if ((!this.isQuiet && !this.#isMomentary) || isWaiting || (!this.#sink.isPaused && !intake.hasRoom))
       this.#monitor.watch();
     this.wake();
   }
 
-  /** In a test, a tick alone is no reason to look for a stall. That timer would keep the clock from skipping ticks. */
-  get #isTestTick(): boolean {
-    const { committer, options } = this.#parts;
-    const { clock } = options.seams;
-    if (!clock.isVirtual || this.#tick !== 'running' || this.#tickedMs !== clock.elapsedMs()) return false;
-    return committer.isIdle && this.#sink.report.stall() === null;
+  /** Such work is no reason to look for a stall. That timer would keep a test's clock from skipping ticks. */
+  get #isMomentary(): boolean {
+    return this.#sink.driver.isMomentary === true && this.#parts.committer.isIdle && this.#sink.report.stall() === null;
   }
 
   /** The steps of `onChange`, in order. Null stands for a part that this pipeline does not have. */
@@ -168,32 +147,13 @@ export class SinkLoop {
   }
 
   #start(now: Instant, pass: Pass): void {
-    const { disk, entries, executor } = this.#parts;
+    const { disk, entries } = this.#parts;
+    const { driver, isPaused } = this.#sink;
     const allowed = disk.step(now.elapsedMs);
-    const { calls } = this.#parts.options.runner;
-    const isFree = !entries.isFull && !this.isErasingEntries && this.stills === 0 && !this.#sink.growth?.isHolding;
-    const isOpen = isFree && !this.#sink.isPaused;
     pass.waitsForDisk = allowed !== 'everything';
-    pass.mayStart = isOpen && !pass.waitsForDisk;
-    if (pass.mayStart) this.#takeRelease();
-    // A backfill may need the slots of the calls that wait for their retry.
-    calls?.step(isOpen && allowed !== 'nothing', this.stills > 0);
-    if (isFree && allowed !== 'nothing' && (isOpen ? this.#tick === 'waiting' : this.#finishesCalls))
-      executor.start(now);
-    else executor.allowRanges();
-    if (pass.mayStart && this.#tick === 'due') this.#tickWhenQuiet();
-    executor.settleExpired();
-    if (calls) this.#followCalls(calls);
-  }
-
-  /** A paused sink still finishes the events whose calls have begun, so that a stop or a deploy repeats none of those (E651). */
-  get #finishesCalls(): boolean {
-    return this.#hasBegun && this.#tick !== 'running' && !this.#parts.committer.isSuspended;
-  }
-
-  #followCalls(calls: RunnerCalls): void {
-    this.#hasBegun = calls.isBusy || this.isHandling;
-    if (!this.#monitor.hasLogged && calls.outage !== null) this.#monitor.look();
+    pass.mayStart = !isPaused && !entries.isFull && !pass.waitsForDisk;
+    driver.step(now, { isPaused, room: entries.isFull ? 'nothing' : allowed });
+    if (driver.hasOutage && !this.#monitor.hasLogged) this.#monitor.look();
   }
 
   /** Moves waiting events to the index, so that the events behind them can be read. */
@@ -208,7 +168,7 @@ export class SinkLoop {
   #commit(pass: Pass): void {
     // Before `run`: a wait that ends right after it would neither start a commit nor set the alarm.
     pass.indexMs = this.#parts.committer.index.waitMs();
-    this.#parts.committer.gathers = this.#parts.options.runner.batchesPerCommit ?? 1;
+    this.#parts.committer.gathers = this.#sink.driver.resultsPerCommit ?? 1;
     this.#parts.committer.run();
   }
 
@@ -226,17 +186,12 @@ export class SinkLoop {
     if (tasks === null && count > 0) this.#parts.options.seams.log.warn(`${count} tasks wait: ${UNDECLARED}`);
   }
 
-  /** Whether an event or a tick of the operators is running, or waits for its commit. */
-  get isHandling(): boolean {
-    return this.#scheduler.totals.out > 0 || this.#tick === 'running';
-  }
-
   /** Whether nothing is being handled or committed. Events may still wait. */
   get isQuiet(): boolean {
+    const { committer, tasks } = this.#parts;
     if (!this.#sink.isAttached) return true;
-    if (!this.#parts.committer.isIdle || this.stills > 0) return false;
-    if (this.#parts.committer.isSuspended) return true;
-    return !this.isHandling && this.#parts.tasks?.isQuiet !== false && !this.#parts.options.runner.calls?.isBusy;
+    if (!committer.isIdle || this.#sink.driver.isBusy) return false;
+    return committer.isSuspended || (this.#scheduler.totals.out === 0 && tasks?.isQuiet !== false);
   }
 
   /** Whether slots are idle because a few keys, or failing ones, hold all the credits. */
@@ -263,68 +218,6 @@ export class SinkLoop {
       },
       () => {}, // replaced, or closed
     );
-  }
-
-  async keepTicking(): Promise<void> {
-    const signal = this.#sink.closing;
-    const { clock } = this.#parts.options.seams;
-    while (!signal.aborted) {
-      await (clock.waitForTick?.(TICK_MS, signal, this.#ticker) ?? clock.wait(TICK_MS, signal)).catch(() => {}); // closed
-      this.tickSoon();
-    }
-  }
-
-  /** A paused sink gives its runner no ticks, so that one must not count the skipped ones as running time. */
-  readonly #ticker: Ticker = {
-    restMs: () => {
-      if (this.hasTick || !this.isQuiet) return this.#sink.isPaused ? Infinity : 0;
-      return this.#parts.waitingLetters?.hasBatches ? 0 : (this.#parts.options.runner.ticker?.restMs() ?? 0);
-    },
-    onSkipped: (ms) => {
-      if (!this.hasTick) this.#parts.options.runner.ticker?.onSkipped(ms);
-    },
-  };
-
-  /** For a runner that ticks. A paused sink ticks after its resume. */
-  tickSoon(): void {
-    // A tick whose dead letter has no topic would otherwise call the handler again each second.
-    if (this.#tick === 'waiting' && !this.#parts.waitingLetters?.hasBatches) this.#tick = 'due';
-    if (this.#tick === 'due') this.#tickKind = 'all';
-    this.onChange();
-  }
-
-  /** The hold has released a result. */
-  readonly onReleased = (): void => {
-    this.#hasReleased = true;
-    this.onChange();
-  };
-
-  #takeRelease(): void {
-    if (!this.#hasReleased || this.#tick !== 'waiting' || this.#parts.waitingLetters?.hasBatches) return;
-    this.#hasReleased = false;
-    this.#tick = 'due';
-    this.#tickKind = 'released';
-  }
-
-  get hasTick(): boolean {
-    return this.#tick !== 'waiting';
-  }
-
-  /** A tick runs alone: it builds on what is committed, and later batches build on it. */
-  #tickWhenQuiet(): void {
-    if (this.#scheduler.totals.out > 0) return;
-    this.#tick = 'running';
-    this.#tickedMs = this.#parts.options.seams.clock.elapsedMs();
-    void this.#parts.options.runner.tick?.(this.#tickKind).then((outcome) => {
-      if (outcome === null || this.#sink.closing.aborted) this.#tick = 'waiting';
-      else {
-        this.#parts.executor.commitResult(outcome, (isCommitted) => {
-          const isDue = isCommitted ? outcome.batch?.hasMoreDue : outcome.batch?.isBlamed?.();
-          this.#tick = isDue === true ? 'due' : 'waiting';
-        });
-      }
-      this.onChange();
-    });
   }
 
   /** Resolves once the condition holds, or the sink closes. */

@@ -6,7 +6,7 @@ import type { LimiterMember } from '../../../core/events/scheduling/shared-limit
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
 import type { TransactionWriter } from '../base/effects/transaction-writer.ts';
-import type { HandlerRunner } from '../base/handler/handler-runner.ts';
+import type { Runner } from '../base/handler/handler-runner.ts';
 import type { StepName } from '../base/handler/outcome.ts';
 import type { SinkContext } from '../base/handler/sink-context.ts';
 import { StartGate, type StartGateOptions } from '../base/memory/start-gate.ts';
@@ -16,8 +16,10 @@ import { Emissions } from '../event-path/commit/emissions.ts';
 import { keyRecords } from '../event-path/commit/key-records.ts';
 import type { DeadLetters } from '../event-path/dead-letters/dead-letters.ts';
 import { WaitingLetters } from '../event-path/dead-letters/waiting-letters.ts';
+import type { Driver } from '../event-path/driver.ts';
 import { Duplicates } from '../event-path/duplicates.ts';
-import { Executor } from '../event-path/executor.ts';
+import { Fates } from '../event-path/fates.ts';
+import type { GateOptions } from '../event-path/gates.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
 import type { Limiters } from '../event-path/limiters.ts';
 import type { TimelineWriter } from '../event-path/timeline-writer.ts';
@@ -45,7 +47,7 @@ export interface SinkOptions extends StartGateOptions {
   readonly hasState: boolean;
   /** Whether its operators keep values in the store of keys. */
   readonly keeps?: boolean;
-  readonly runner: HandlerRunner;
+  readonly runner: Runner;
   readonly limiters: Limiters;
   readonly blocks: BlockWatch | null;
   /** The step to blame for failures that name no plugin. */
@@ -76,25 +78,13 @@ interface PartOptions extends SinkOptions, SinkContext {
   readonly isRunning: () => boolean;
 }
 
-/** Stops the operators while their topic grows. streams/growth implements it. */
-export interface GrowthHold {
-  /** While this is true, operators start nothing. */
-  readonly isHolding: boolean;
-  /** What they wait for in a growth, and since which elapsed time. */
-  readonly holdUp: string | null;
-  readonly stoppedSinceMs: number | null;
-  /** Says which open state a growth has split lately. */
-  readonly splitState: string | null;
-  start(): void;
-}
-
 /** What the parts see of their sink. */
 export interface SinkState {
   readonly isAttached: boolean;
   readonly isPaused: boolean;
   readonly isRunning: boolean;
   readonly closing: AbortSignal;
-  readonly growth: GrowthHold | null;
+  readonly driver: Driver;
   onChange(): void;
 }
 
@@ -111,7 +101,9 @@ export class SinkParts {
   readonly lingering: LingeringEvents;
   readonly batchWait: BatchWait | null;
   readonly bars: TaskBars;
-  readonly executor: Executor;
+  /** What the driver needs to start events. */
+  readonly path: GateOptions;
+  readonly fates: Fates;
   readonly committer: Committer;
   readonly duplicates: Duplicates;
   readonly emissions: Emissions;
@@ -161,15 +153,16 @@ export class SinkParts {
     this.runs = tasks && view?.runs ? new RunEngine({ ...common, kind: view.runs, tasks, ends, nextChange }) : null;
     this.disk = new DiskHold({ ...common, tasks });
     this.kept = options.keeps ? new KeptRecords(common) : null;
-    this.committer = this.#newCommitter();
+    this.committer = this.#newCommitter(sink);
     this.cancels = new Cancels({ ...common, commits: this.committer });
     this.erasedUnread = new ErasedUnread({ ...common, commits: this.committer });
     this.lingering = new LingeringEvents(common);
     this.batchWait = batchWaitOf(options);
-    this.executor = this.#newExecutor();
+    this.path = this.#newPath();
+    this.fates = new Fates(this.path);
   }
 
-  #newCommitter(): Committer {
+  #newCommitter(sink: SinkState): Committer {
     const { pipeline, intake, hasState, limiters, hooks, timeline } = this.options;
     const parts = [
       ...(this.tasks === null ? [] : [limiters.taskCheck, WITHDRAWALS]),
@@ -194,11 +187,11 @@ export class SinkParts {
       lookUpTopics: otherPools && ((group) => lookUpTopics(group, otherPools, this.options.view?.runs)),
       address: (commit) => this.requests?.address(commit),
       holds: (commit) => this.tasks?.eager.holds(commit) === true,
-      listener: () => this.executor,
+      listener: () => sink.driver.listener,
     });
   }
 
-  #newExecutor(): Executor {
+  #newPath(): GateOptions {
     const { pipeline, intake, handler, hasState, hooks, peers, view, onChange } = this.options;
     const { scheduler, store, guard } = intake;
     const startOn = view?.runs?.startRules.startOn;
@@ -208,7 +201,7 @@ export class SinkParts {
       return () => (hook.isUsed() ? call : null);
     };
     const onError = (error: unknown) => void intake.haltIfBug(error); // otherwise it has closed
-    return new Executor({
+    return {
       ...this.options,
       policy: handler,
       partitions: () => intake.topic.propagator.partitionCount() ?? undefined,
@@ -221,9 +214,8 @@ export class SinkParts {
       tasks: this.tasks ?? undefined,
       lingering: this.lingering,
       waitingLetters: () => (this.waitingLetters ??= new WaitingLetters({ ...this.options, scheduler, onError })),
-      batchWait: this.batchWait,
       isWithdrawn: withdrawalCheck(peers, this.tasks === null ? 'all' : 'redriven', onChange),
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
-    });
+    };
   }
 }

@@ -97,11 +97,9 @@ export class SinkReport {
     const { counts, parked, totals, fair, index } = intake.scheduler;
     const { slots, running, meanMs, inner } = runner.load;
     const { feed, storeBytes } = intake;
+    const own = this.#sink.driver.holdUps?.();
     const partitionProblem =
-      intake.partitionProblem ??
-      this.#sink.growth?.holdUp ??
-      this.#parts.lingering.problem ??
-      restoreNotice(runner.states?.restoring);
+      intake.partitionProblem ?? own?.stopCause ?? this.#parts.lingering.problem ?? restoreNotice(own?.restore);
     const { keys, timers, delayed, ...labelled } = feed.counts;
     const { cancelled } = this.#sink.work;
     const problems = labelled.problems - cancelled.held - cancelled.failed;
@@ -147,7 +145,7 @@ export class SinkReport {
 
   /** Forgets the last errors of all keys, because that of a batch or of an operator's output may quote any key's data. */
   eraseMessages(): void {
-    this.#parts.executor.outage &&= ERASED_MESSAGE;
+    this.#parts.fates.outage &&= ERASED_MESSAGE;
     this.#eventProgress.forgetKeys();
     for (const streaks of this.#allStreaks()) streaks.eraseMessages();
   }
@@ -158,10 +156,8 @@ export class SinkReport {
   }
 
   #allStreaks(): readonly FailureStreaks[] {
-    const { executor, options } = this.#parts;
-    return [this.#parts.tasks?.attempts, options.runner.load.inner, executor].flatMap(
-      (caller) => caller?.streaks ?? [],
-    );
+    const { fates, options } = this.#parts;
+    return [this.#parts.tasks?.attempts, options.runner.load.inner, fates].flatMap((caller) => caller?.streaks ?? []);
   }
 
   #signs(): HealthSigns {
@@ -169,8 +165,9 @@ export class SinkReport {
     const streaks = this.#allStreaks().flatMap((one) => one.list(this.#parts.options.seams.clock.elapsedMs()));
     const failedRuns = runs?.failed.recent;
     const waitingLetters = this.#parts.waitingLetters?.sign;
-    const largeState = this.#parts.options.runner.states?.largeState ?? this.#largeKeys();
-    const splitState = this.#sink.growth?.splitState;
+    const own = this.#sink.driver.holdUps?.();
+    const largeState = own?.largeState ?? this.#largeKeys();
+    const splitState = own?.splitState;
     const { heldBecause } = this.#sink;
     return {
       streaks,
@@ -200,10 +197,10 @@ export class SinkReport {
     return [ofEvents ?? [], tasks?.attempts.progress(timeout) ?? []].flat();
   }
 
-  /** After operators, the handler has an executor of its own. */
+  /** After operators, the handler has its own. */
   get #eventProgress() {
-    const { executor, options } = this.#parts;
-    return (options.runner.load.inner ?? executor).progress;
+    const { fates, options } = this.#parts;
+    return (options.runner.load.inner ?? fates).progress;
   }
 
   #oldestRunning() {
@@ -235,7 +232,8 @@ export class SinkReport {
     if (this.#sink.isPaused || !this.#sink.isAttached) return null;
     const { runner, seams } = this.#parts.options;
     const { mirror } = intake.store;
-    const restore = runner.states?.restoring;
+    const own = this.#sink.driver.holdUps?.();
+    const restore = own?.restore;
     const { slots, running, inner, threadProblem } = runner.load;
     const { counts, ready } = intake.scheduler;
     const { waitingSinceMs, problem: commitProblem, index } = this.#parts.committer;
@@ -244,22 +242,22 @@ export class SinkReport {
     if (diskProblem !== null) return { cause: 'commit-waits', detail: diskProblem };
     return stallOf({
       readProblem: intake.problem,
-      loadingMs: nowMs - (intake.loadingSinceMs ?? this.#sink.growth?.stoppedSinceMs ?? nowMs),
+      loadingMs: nowMs - (intake.loadingSinceMs ?? own?.stoppedSinceMs ?? nowMs),
       restore,
       loadProblem: restore?.problem ?? (mirror.isReady ? null : mirror.problem),
       threadProblem,
       rebuild: mirror.loading,
       blockProblem: this.#parts.options.blocks?.look(),
-      loadCause: this.#sink.growth?.holdUp ?? intake.homesHoldUp,
+      loadCause: own?.stopCause ?? intake.homesHoldUp,
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
       commitProblem: commitProblem ?? (mirror.problem && `its store of keys cannot be saved: ${mirror.problem}`),
       outage:
         inner?.outage ??
-        runner.resultsOutage ??
-        (counts.retrying + counts.running + ready > 0 ? this.#parts.executor.outage : null),
-      awaitedStep: runner.calls?.awaitedStep,
+        own?.outage ??
+        (counts.retrying + counts.running + ready > 0 ? this.#parts.fates.outage : null),
+      awaitedStep: own?.awaitedStep,
       crashHoldUp: intake.guard?.holdUp ?? this.#parts.tasks?.attempts.suspects.holdUp ?? null,
-      quietMs: nowMs - this.#parts.executor.activeMs,
+      quietMs: nowMs - this.#parts.fates.activeMs,
       unmovedMs: nowMs - index.movedMs,
       slots,
       running,

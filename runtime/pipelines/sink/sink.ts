@@ -2,28 +2,29 @@
  * The last stage of a pipeline: starts, pauses, drains and closes an event's path. sink-parts.ts builds that path, and
  * sink-loop.ts keeps it going.
  *
- *     intake ─▶ scheduler ─▶ executor ⇄ runner
+ *     intake ─▶ scheduler ─▶ driver ⇄ runner
  *                   ▲           │
  *                   │           ▼
  *                 store ◀── committer: effects, events, state, dead letters, waiting events, offsets
  *
- * executor.ts shows what happens to an event. The intake, with its scheduler and its store, outlives the sink in a reload.
+ * The driver is executor.ts for a handler, and streams/loop for a stream. The intake, with its scheduler and its store, outlives the sink in a reload.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Scheduler } from '../../../core/events/scheduling/scheduler.ts';
 import { instantOf } from '../../events/shared/seams.ts';
-import { idleTimer, raceAbort, within } from '../../kit/race-abort.ts';
+import { idleTimer, within } from '../../kit/race-abort.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
-import type { HoldView } from '../base/handler/handler-runner.ts';
+import type { Outcome } from '../base/handler/outcome.ts';
 import type { SinkCounts } from '../base/pipeline-status.ts';
+import type { Driver } from '../event-path/driver.ts';
 import type { Intake, IntakeReader } from '../event-path/intake/intake.ts';
 import { taskCountsOf } from '../tasks/task-status.ts';
 import { fairnessOf } from '../tasks/tenants/fairness.ts';
 import { SinkKeys } from './sink-keys.ts';
 import { SinkLoop } from './sink-loop.ts';
-import { type GrowthHold, type SinkOptions, SinkParts } from './sink-parts.ts';
+import { type SinkOptions, SinkParts } from './sink-parts.ts';
 import { SinkReport } from './sink-status.ts';
 import { WorkMeter } from './work-meter.ts';
 
@@ -42,8 +43,7 @@ export class Sink implements IntakeReader {
   readonly keys: SinkKeys;
   readonly work: WorkMeter;
   readonly report: SinkReport;
-  /** Null unless operators store state beside a topic that can grow. */
-  growth: GrowthHold | null = null;
+  readonly driver: Driver;
   isAttached = false;
   isPaused = false;
   #options: SinkOptions;
@@ -51,7 +51,7 @@ export class Sink implements IntakeReader {
   readonly #loop: SinkLoop;
   readonly #closing = sharedAbort();
 
-  constructor(options: SinkOptions) {
+  constructor(options: SinkOptions, driverOf: (sink: Sink) => Driver) {
     this.#options = options;
     this.intake = options.intake;
     this.#scheduler = options.intake.scheduler;
@@ -64,6 +64,7 @@ export class Sink implements IntakeReader {
     this.work = new WorkMeter({ sink: this, runner: options.runner, clock: options.seams.clock });
     this.#loop = new SinkLoop(this, this.parts);
     this.keys = new SinkKeys(this, this.parts, this.#loop);
+    this.driver = driverOf(this);
   }
 
   /** Requests address this sink by this name. */
@@ -85,28 +86,9 @@ export class Sink implements IntakeReader {
     return this.#options.handler.limits;
   }
 
-  /** Null without `window` and `join`. */
-  get clocks(): HoldView | null {
-    return this.#options.runner.clocks ?? null;
-  }
-
-  /** Why its operators wait for a deploy or a reprocess; otherwise null. */
+  /** Why all its events wait for a deploy, a seek or a reprocess; otherwise null. */
   get heldBecause(): string | null {
-    return this.#options.runner.states?.heldBecause ?? this.intake.subscription.heldBecause();
-  }
-
-  /** See `HandlerRunner.isPostponed`. The batches before that one are committed. */
-  get isPostponed(): boolean {
-    return this.#options.runner.isPostponed === true && this.parts.committer.isIdle;
-  }
-
-  get postponedPartitions(): readonly number[] {
-    if (this.isPostponed) return this.intake.partitions;
-    return this.#options.runner.calls?.postponedPartitions ?? [];
-  }
-
-  get hasWaitingResults(): boolean {
-    return this.#options.runner.resultsOutage != null;
+    return this.driver.holdUps?.().heldBecause ?? this.intake.subscription.heldBecause();
   }
 
   get settling(): number {
@@ -114,11 +96,11 @@ export class Sink implements IntakeReader {
   }
 
   get freeEvents(): number {
-    return this.#options.runner.freeEvents ?? 0;
+    return this.driver.freeEvents ?? 0;
   }
 
   get counts(): SinkCounts {
-    const { counts } = this.parts.executor;
+    const { counts } = this.parts.fates;
     const { restarts, calls, totalMs, inner } = this.#options.runner.load;
     const retried = counts.retried + (inner?.retried ?? 0);
     return { ...counts, retried, threadRestarts: restarts, calls, callsMs: totalMs };
@@ -148,42 +130,13 @@ export class Sink implements IntakeReader {
     return this.#scheduler.totals.out;
   }
 
-  /** See `SinkLoop`. */
-  tickSoon(): void {
-    this.#loop.tickSoon();
+  /** Resolves once the condition holds, or on closing. */
+  until(holds: () => boolean): Promise<void> {
+    return this.#loop.until(holds);
   }
 
-  /** Resolves once the ticks that are due or running are committed, or on closing. If there are none, it waits for the next. */
-  async untilTicked(): Promise<void> {
-    await this.#loop.until(() => this.#loop.hasTick);
-    await this.#loop.until(() => !this.#loop.hasTick);
-  }
-
-  /** Resolves once no batch, tick or erase is under way, or on closing. Operators must not take what follows for silence. */
-  async untilOperatorsRest(): Promise<void> {
-    this.#options.runner.recall();
-    await this.#loop.until(() => this.#areOperatorsAtRest && this.#loop.stills === 0);
-  }
-
-  get #areOperatorsAtRest(): boolean {
-    return !this.#loop.isHandling && !this.#loop.isErasingEntries && this.parts.committer.isIdle;
-  }
-
-  /** For a backfill: does the work between two batches, once all earlier ones are committed. A stop waits for it as for a batch. */
-  async whileStill<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
-    this.#loop.stills += 1;
-    try {
-      await raceAbort(
-        this.#loop.until(() => this.#areOperatorsAtRest),
-        signal,
-      );
-      this.closing.throwIfAborted();
-      return await work();
-    } finally {
-      this.#loop.stills -= 1;
-      this.onChange();
-    }
-  }
+  /** For the driver: its calls or batches have ended. */
+  readonly onOutcomes = (outcomes: readonly Outcome[]): void => this.#loop.onOutcomes(outcomes);
 
   /** See `SinkLoop`. */
   get isQuiet(): boolean {
@@ -218,7 +171,7 @@ export class Sink implements IntakeReader {
     const { setAsideMax, stateMiB, backlogMiB, stopTimeoutMs } = handler;
     const { order: by, limits } = runner;
     this.isAttached = true;
-    this.parts.executor.activeMs = seams.clock.elapsedMs();
+    this.parts.fates.activeMs = seams.clock.elapsedMs();
     const fairness = fairnessOf(handler, runner, seams.log);
     const flow = { inFlightMax, setAsideMax, stateMiB, backlogMiB, fairness, timeoutMs, replyTopic: replies.topic };
     // With tasks, the limiter counts those. After operators, the handler's stage has it.
@@ -237,16 +190,10 @@ export class Sink implements IntakeReader {
     });
     if (this.#options.view !== undefined) this.keys.follow();
     this.intake.store.reveal = (key) => (this.isRunning ? this.#reveal(key) : undefined);
-    this.growth?.start();
     this.parts.kept?.start();
     // A pause may have come during the reload that has created this sink.
     this.tasks?.followPause();
-    if (runner.tick !== undefined) void this.#loop.keepTicking();
-    if (this.clocks !== null) {
-      this.clocks.onDue = this.#loop.onReleased;
-      // It loads the state, whose windows may hold later pipelines.
-      this.#loop.onReleased();
-    }
+    this.driver.begin?.();
     this.onChange();
   }
 
@@ -283,7 +230,7 @@ export class Sink implements IntakeReader {
 
   /** Aborts the signals of running events when the stop timeout expires. Failures after that don't count as attempts. */
   abortRunning(): void {
-    this.parts.executor.isAborting = true;
+    this.parts.fates.isAborting = true;
     this.#options.runner.abort(() => true, 'the pipeline is stopping, and stopTimeoutMs has passed');
     this.tasks?.stop();
   }
@@ -322,7 +269,7 @@ export class Sink implements IntakeReader {
       // A durable propagator may have events that it has not fetched or handed out yet. Its lag includes them.
       const lag = isAtRest ? ((await this.lag()) ?? 0) : Infinity;
       if (lag <= this.#scheduler.totals.creditsAside + this.#storedDue && !isBusy()) {
-        if (this.clocks !== null) await this.clocks.untilReleased();
+        if (this.driver.untilDone) await this.driver.untilDone();
         return await this.parts.committer.saveOffsets();
       }
       if (isBusy() || (this.isPaused && !isAtRest)) await this.#loop.nextChange();
@@ -387,15 +334,14 @@ export class Sink implements IntakeReader {
     const { runner, writer } = this.#options;
     this.#closing.abort(this.intake.halted ?? new Error('the pipeline was closed'));
     this.#loop.close();
-    // Before the intake, whose mirror finds the position of their copies.
-    if (runner.states) await runner.states.close({ saves: this.intake.halted === null });
+    if (this.driver.close) await this.driver.close();
     if (this.isAttached) await this.intake.close();
     writer.close();
     await runner.close();
   }
 
   onConfigured(): void {
-    this.parts.executor.allowRanges();
+    this.driver.onConfigured?.();
   }
 
   onMarks(): void {

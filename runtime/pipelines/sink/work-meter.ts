@@ -15,7 +15,7 @@ import type { KeyStore } from '../../../core/events/state/key-store.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { instantOf } from '../../events/shared/seams.ts';
 import { takeTurn } from '../../kit/take-turn.ts';
-import type { HandlerRunner } from '../base/handler/handler-runner.ts';
+import type { Runner } from '../base/handler/handler-runner.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
 import type { CancelledWork } from '../runs/decisions/decisions.ts';
 import type { RunEngine } from '../runs/run-engine.ts';
@@ -35,7 +35,7 @@ interface WorkMeterOptions {
     readonly settling: number;
     readonly isRunning: boolean;
   };
-  readonly runner: Pick<HandlerRunner, 'load' | 'unit'>;
+  readonly runner: Pick<Runner, 'load' | 'unit'>;
   readonly clock: Clock;
 }
 

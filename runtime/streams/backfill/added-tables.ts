@@ -23,7 +23,7 @@ import type { RunningPipelines } from '../../pipelines/lifecycle/running-pipelin
 import { statelessRunsOf } from '../../pipelines/lifecycle/stateless-runs.ts';
 import { coversAll, type Offsets, ownPartitionsOf } from '../../pipelines/operations/keys/catch-up.ts';
 import type { Sink } from '../../pipelines/sink/sink.ts';
-import { OperatorRunner } from '../operators/operator-runner.ts';
+import type { OperatorRunner } from '../operators/operator-runner.ts';
 import type { Fill, FillServices, Outcome } from './fill.ts';
 import { recipeIn } from './request.ts';
 
@@ -158,8 +158,7 @@ export class AddedTables {
   }
 
   #gapsOf(pipeline: string): OperatorRunner['gaps'] {
-    const runner = this.#sinkOf(pipeline)?.parts.options.runner;
-    return runner instanceof OperatorRunner ? runner.gaps : null;
+    return this.#running.byName.get(pipeline)?.stages.sink?.loop?.runner.gaps ?? null;
   }
 
   /** Undefined unless the pipeline runs, and has a table on a durable topic. */
@@ -261,17 +260,16 @@ export class AddedTables {
 
   /** The tables that lack the past, or their marks, in a partition of this process. Null if that is not known yet. */
   async #dueIn(pipeline: string): Promise<readonly string[] | null> {
-    const { sink, states } = this.#running.byName.get(pipeline)?.stages.sink ?? {};
+    const { sink, states, loop } = this.#running.byName.get(pipeline)?.stages.sink ?? {};
     const recipe = recipeIn(this.#running, pipeline)?.();
     if (sink === undefined || states == null || recipe === undefined) return [];
     await raceAbort(sink.intake.subscription.joined(), sink.closing);
     await raceAbort(sink.intake.loaded(), sink.closing);
-    while (sink.growth?.isHolding && !sink.closing.aborted) await sink.nextRest(sink.closing);
+    while (loop?.growth?.isHolding && !sink.closing.aborted) await sink.nextRest(sink.closing);
     const loaded = await withAnySignal([sink.closing], (signal, end) =>
       states.toRead(untilAborted(signal)).finally(() => end(null)),
     );
-    const { runner } = sink.parts.options;
-    const timed = runner instanceof OperatorRunner ? runner.links[0]?.operator.timed : undefined;
+    const timed = loop?.runner.links[0]?.operator.timed;
     const gaps = this.#gapsOf(pipeline);
     if (gaps?.hasAny) await gaps.update();
     const lists = loaded.states.map(({ partition, tables }) => {

@@ -21,7 +21,8 @@ import { logsFor } from '../../pipelines/lifecycle/services.ts';
 import { statelessRunsOf } from '../../pipelines/lifecycle/stateless-runs.ts';
 import type { Sink } from '../../pipelines/sink/sink.ts';
 import { InputsTopic } from '../inputs/inputs-topic.ts';
-import { OperatorRunner } from '../operators/operator-runner.ts';
+import type { StreamLoop } from '../loop/stream-loop.ts';
+import type { OperatorRunner } from '../operators/operator-runner.ts';
 import { type BackfillRequest, type Recipe, Refusal, recipeIn } from './request.ts';
 
 /** The definition between two batches, with nothing uncommitted. */
@@ -49,6 +50,7 @@ export class LiveDefinition {
   readonly runner: OperatorRunner;
   /** By name: the steps whose new state has turned out to lack something, and why. */
   readonly refusedSteps = new Map<string, string>();
+  readonly #loop: StreamLoop;
   readonly #running: RunningPipelines;
   readonly #pipeline: Pipeline;
   #countLetters: BackfillRequest['countLetters'];
@@ -65,21 +67,22 @@ export class LiveDefinition {
     this.name = this.#pipeline.name;
     this.config = running.configOf(this.name);
     this.services = logsFor(this.name, running.services);
-    const [recipeOf, sink] = [recipeIn(running, this.name), this.#pipeline.stages.sink?.sink];
+    const recipeOf = recipeIn(running, this.name);
     if (recipeOf === undefined)
       throw this.refusal(`it keeps no table. Run: threadkeeper events reprocess ${this.name}`);
     const refusal = running.lock.refusalOf('backfill', this.name);
     if (refusal !== null) throw this.refusal(refusal.message);
-    const runner = sink?.parts.options.runner;
+    const { sink, loop } = this.#pipeline.stages.sink ?? {};
     const isReprocessed = running.services.rounds.countsLate(this.config.storedName);
-    if (sink === undefined || !(runner instanceof OperatorRunner) || isReprocessed)
+    if (sink === undefined || loop == null || isReprocessed)
       throw this.refusal('it is being reprocessed or reloaded. Wait until it has caught up');
     if (sink.intake.store.kind !== 'durable')
       throw this.refusal('its events are not stored. Use the propagator log or kafka');
     this.recipe = recipeOf();
     if (this.recipe.obstacle !== undefined) throw this.refusal(this.recipe.obstacle);
     this.sink = sink;
-    this.runner = runner;
+    this.runner = loop.runner;
+    this.#loop = loop;
   }
 
   refusal(why: string): Refusal {
@@ -185,7 +188,7 @@ export class LiveDefinition {
   async whileStill<Result>(work: (cut: Cut) => Result | Promise<Result>, signal: AbortSignal): Promise<Result> {
     signal.throwIfAborted();
     await raceAbort(this.sink.intake.subscription.joined(), signal);
-    return await this.sink.whileStill(async () => await work(await raceAbort(this.#cut(), signal)), signal);
+    return await this.#loop.whileStill(async () => await work(await raceAbort(this.#cut(), signal)), signal);
   }
 
   async #cut(): Promise<Cut> {
@@ -196,7 +199,7 @@ export class LiveDefinition {
     const [watermarks, lists] = [new Map<number, number>(), new Map<number, StepNotes>()];
     const records = new Map<number, ReadRecord>();
     const statelessRuns = statelessRunsOf(this.sink.intake.store);
-    let hasDueResults = this.sink.hasWaitingResults;
+    let hasDueResults = this.#loop.hasWaitingResults;
     for (const { partition, tables } of states) {
       const table = tables[0] as StateTable;
       const outlook = runner.links[0]?.operator.timed?.outlook(table) ?? null;
@@ -224,7 +227,7 @@ export class LiveDefinition {
 
   #checkPartitions(): void {
     const { subscription } = this.sink.intake;
-    if (this.sink.growth?.stoppedSinceMs != null) throw new Error('a growth has begun. Repeat it after that');
+    if (this.#loop.growth?.stoppedSinceMs != null) throw new Error('a growth has begun. Repeat it after that');
     if (this.#assignments !== null && this.#assignments !== this.#assignmentsNow) throw new Error(MOVED);
     if (subscription.hasAssignments && subscription.assignments().size < this.partitions.length)
       throw this.refusal(

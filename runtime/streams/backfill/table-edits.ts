@@ -48,7 +48,7 @@ export class TableEdits {
     for (const state of edits.keys())
       if (!runner.states.has(state)) throw new Error(`partition ${state.partition} has moved`);
     const { outcome, next } = await runner.edit(edits);
-    const settled = new Promise<boolean>((resolve) => sink.parts.executor.commitResult(outcome, resolve));
+    const settled = new Promise<boolean>((resolve) => sink.parts.fates.commitResult(outcome, resolve));
     sink.onChange();
     requireCommit(await raceAbort(settled, sink.closing));
     return next;

@@ -51,7 +51,7 @@ export class Unfinished {
     try {
       const stage = byName.get(pipeline)?.stages.sink;
       // Its first tick loads its state.
-      if (stage?.states?.ready().size === 0) await stage.sink.untilTicked();
+      if (stage?.states?.ready().size === 0) await stage.loop?.untilTicked();
       const partitions = services.draining.aborted ? [] : this.#parts.notedIn(pipeline)?.partitions;
       // A note without options cannot be repeated, because `from` may have protected values.
       const wanted = partitions?.find(({ switching }) => switching?.length)?.switchOptions;

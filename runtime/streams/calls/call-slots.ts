@@ -264,7 +264,7 @@ export class CallSlots {
     const failed = { kind: 'call', attempt, together: 1, failure, outage, chance: seams.random(), nowMs } as const;
     const failsAlone = this.#otherCalls.onFailed(call, call.startedMs);
     const isQuick = failsAlone || call.delivery.replyId !== undefined || failure.isUnavailable;
-    // The executor applies the pipeline's own `onPoison` to the event.
+    // The pipeline's own `onPoison` then applies to the event.
     const next = decideAfterFailure(failed, {
       retry: isQuick ? this.#quickRetry : this.#retry,
       onPoison: 'dead-letter',

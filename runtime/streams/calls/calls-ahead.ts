@@ -4,7 +4,7 @@
  *
  *     committing … ─▶ running … ─▶ prepared … ─▶ calling or prepared … ─▶ frontier ─▶ not begun …
  *
- * The executor begins a queue's next event, after all its checks. From there, this follows the queue while there are free slots.
+ * The loop begins a queue's next event, after all its checks. From there, this follows the queue while there are free slots.
  * A batch takes the first events of a range, as far as they are prepared.
  * Bound: the events that have begun and are not committed take `BYTES_MAX`, plus the results of the open calls.
  */
@@ -15,11 +15,12 @@ import { DeliveredRange, eventsIn } from '../../../core/events/records/event-ran
 import { queueOf } from '../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../core/events/scheduling/scheduler.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import type { Prepared, StepCalls } from '../../../core/hooks/step-calls.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { EventProgress } from '../../pipelines/base/handler/event-progress.ts';
-import type { InspectedRow, RunnerCalls, RunnerLoad } from '../../pipelines/base/handler/handler-runner.ts';
+import type { RunnerLoad } from '../../pipelines/base/handler/handler-runner.ts';
 import type { Outcome } from '../../pipelines/base/handler/outcome.ts';
 import { BegunEvents } from './begun-events.ts';
 import type { CallOptions } from './call-slots.ts';
@@ -31,8 +32,9 @@ interface AheadOptions extends CallOptions {
   readonly scheduler: Pick<Scheduler, 'hold' | 'isLeaving' | 'totals' | 'ranges'>;
 }
 
-export class CallsAhead implements RunnerCalls {
-  isOrdinary: RunnerCalls['isOrdinary'] = () => false;
+export class CallsAhead {
+  /** The loop sets it: whether an event needs no check before its first step. */
+  isOrdinary = (_event: PendingEvent): boolean => false;
   onChange = (): void => {};
   readonly events: EventCalls;
   readonly #options: AheadOptions;
@@ -59,18 +61,22 @@ export class CallsAhead implements RunnerCalls {
     this.#stopWatching = options.scheduler.ranges.watchCuts((range, parts) => this.#onCut(range, parts));
   }
 
+  /** Whether a call is running, or the sink has yet to hear of its end. */
   get isBusy(): boolean {
     return this.#change !== null || this.events.isBusy;
   }
 
+  /** Why a call waits for its service; null if none does. */
   get outage(): string | null {
     return this.events.outage;
   }
 
+  /** The step whose call a partition waits for; null if none waits. */
   get awaitedStep(): string | null {
     return this.#awaited.size === 0 ? null : this.events.slowestStep;
   }
 
+  /** Those whose first unfinished event waits for a call with `usesAttempt: false`. */
   get postponedPartitions(): readonly number[] {
     const isPostponed = (event: PendingEvent): boolean => {
       const calling = this.#firstOf(event);
@@ -96,13 +102,14 @@ export class CallsAhead implements RunnerCalls {
     return false;
   }
 
-  inspect(key: string): readonly Omit<InspectedRow, 'operator'>[] {
+  inspect(key: string): readonly (InspectedItem & { readonly partition: number })[] {
     const all = [...this.#begun].sort(([a], [b]) => a.sequence - b.sequence);
     return all.flatMap(([{ partition }, { begun }]) =>
       begun.flatMap((calling) => calling.inspect(key)).map((item) => ({ ...item, partition })),
     );
   }
 
+  /** Call it after each change. @param mayBegin  if not, events that have begun continue, but without retries */
   step(mayBegin: boolean, retriesAnyway = false): void {
     this.#mayBegin = mayBegin;
     this.#forgetFinished();
@@ -122,6 +129,7 @@ export class CallsAhead implements RunnerCalls {
     this.#mayBegin = false;
   }
 
+  /** Begins the calls of its queue's next event. @returns whether the queue has to wait for them, and is held until then */
   holds(next: PendingEvent): boolean {
     if (this.#mayBegin && this.#firstOf(next) === undefined) {
       this.#beginNextOf(next);
@@ -132,7 +140,8 @@ export class CallsAhead implements RunnerCalls {
     return true;
   }
 
-  countPrepared(first: PendingEvent, max: number): number {
+  /** How many events in a row may start, from this one. */
+  readonly countPrepared = (first: PendingEvent, max: number): number => {
     let count = 0;
     for (let at: PendingEvent | null = first; at !== null && count < max; at = at.next) {
       const prepared = this.#begun.get(at)?.prepared ?? 0;
@@ -140,7 +149,7 @@ export class CallsAhead implements RunnerCalls {
       if (prepared < at.count) break;
     }
     return Math.min(count, max);
-  }
+  };
 
   /** For an event or a range of a batch. A worker thread gets a range quicker as bytes, and this thread has decoded it already. */
   inputOf(pending: PendingEvent): { readonly events: Delivery; readonly prepared: readonly Prepared[] } {

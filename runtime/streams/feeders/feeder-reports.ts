@@ -8,10 +8,9 @@ import type { Calls } from '../../../core/events/time/survey.ts';
 import type { TimeHabits, Timing } from '../../../core/events/time/time-habits.ts';
 import type { TopicExtent } from '../../../core/hooks/merge-access.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
-import type { HoldView } from '../../pipelines/base/handler/handler-runner.ts';
-import type { Sink } from '../../pipelines/sink/sink.ts';
+import type { HeldClocks } from '../operators/held-clocks.ts';
 import { finishedIn } from './finished.ts';
-import type { HostedPipeline } from './host.ts';
+import type { HostedPipeline, HostedSink } from './host.ts';
 
 /** JSON has no Infinity, so a report has this in its place. */
 export const ENDLESS = Number.MAX_SAFE_INTEGER;
@@ -102,19 +101,20 @@ export async function finishedPartitions(
 }
 
 export function routeReportOf(
-  sink: Sink,
+  stage: HostedSink,
   config: PipelineShape,
   { partition, output, finished }: Pick<RouteReport, 'partition' | 'output' | 'finished'>,
 ): RouteReport {
+  const { sink, loop } = stage;
   const times = sink.parts.emissions.to(output);
   const { habits } = times;
   const { horizonMs, lastMs, emitted } = times.of(partition, finished);
   const { fair, unfinished } = sink.intake.scheduler;
   // With tenants or priorities, an event's turn may never come.
   const isInLine = fair === null && !unfinished.hasBegunIn(partition);
-  const { clocks } = sink;
+  const clocks = loop?.clocks ?? null;
   const keepsTime = config.handler === null && config.operators.every((step) => flowOf(step).keepsTime);
-  const place = { partition, output, finished, ...(keepsTime ? {} : callsMember(sink, partition, habits)) };
+  const place = { partition, output, finished, ...(keepsTime ? {} : callsMember(stage, partition, habits)) };
   const route = { ...place, isInLine, lastMs: bounded(lastMs), emitted, emissions: times.count };
   const retimes = (steps: PipelineShape['operators']) => steps.some((step) => flowOf(step).timeFrom === 'part');
   if (clocks === null) {
@@ -137,7 +137,7 @@ export function routeReportOf(
   };
 }
 
-function callsMember(sink: Sink, partition: number, habits: TimeHabits): Pick<RouteReport, 'calls'> {
+function callsMember({ sink, loop }: HostedSink, partition: number, habits: TimeHabits): Pick<RouteReport, 'calls'> {
   const { readsClock } = habits;
   if (readsClock === false) return {};
   const nowMs = sink.parts.options.seams.clock.now();
@@ -147,13 +147,13 @@ function callsMember(sink: Sink, partition: number, habits: TimeHabits): Pick<Ro
       .reduce((first, { started }) => Math.min(first, started?.wallMs ?? Infinity), Infinity);
   const startedMs = firstStartMs('running');
   // A tick may call the handler too, and has no event that says since when.
-  const usualMs = habits.earliestOfCallMs(sink.clocks?.isTicking ? -Infinity : startedMs, nowMs);
+  const usualMs = habits.earliestOfCallMs(loop?.clocks?.isTicking ? -Infinity : startedMs, nowMs);
   const runningMs = Math.min(usualMs, Math.max(startedMs, nowMs - habits.patienceMs));
   const earliestMs = Math.min(nowMs, runningMs, firstStartMs('committing'));
   return { calls: { nowMs, earliestMs, isProven: readsClock === true } };
 }
 
-export function watermarksOf({ outlooks }: HoldView): Watermarks {
+export function watermarksOf({ outlooks }: HeldClocks): Watermarks {
   return Array.from(outlooks, ([partition, own]) => [
     partition,
     own.map((one) => (one !== null && one.finalMs > -Infinity ? one.finalMs : null)),

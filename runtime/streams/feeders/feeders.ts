@@ -160,19 +160,19 @@ export class Feeders {
     // Before the offsets, so that it covers them.
     const isPaused = pipeline?.state === 'paused' && (pipeline.stages.sink?.sink.unfinished ?? 0) === 0;
     const partitions = isAsked ? [...(await finishedPartitions(pipeline, services.seams.clock))] : [];
-    const sink = pipeline?.stages.sink?.sink;
+    const stage = pipeline?.stages.sink;
     const routesOf = ([partition, finished]: readonly [number, number]) =>
-      sink && config ? outputs.map((output) => routeReportOf(sink, config, { partition, output, finished })) : [];
+      stage && config ? outputs.map((output) => routeReportOf(stage, config, { partition, output, finished })) : [];
     const routes = partitions.flatMap(routesOf);
     // The first request for a topic adds it to those that are stored.
-    sink?.parts.emissions.onLearned();
+    stage?.sink.parts.emissions.onLearned();
     return {
       passed: partitions.flatMap(([partition, finished]) =>
         finished >= (ends[partition] ?? Infinity) ? partition : [],
       ),
       lanes: routes,
       isPaused,
-      ...(wantsWatermarks && sink?.clocks && { watermarks: watermarksOf(sink.clocks) }),
+      ...(wantsWatermarks && stage?.loop?.clocks && { watermarks: watermarksOf(stage.loop.clocks) }),
       source: this.#ownSource(name),
       extents: await this.extentsOf(topics, services.closing),
     };

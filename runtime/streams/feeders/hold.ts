@@ -147,8 +147,8 @@ export class PipelineHold implements Hold {
 
   async #untilReleased(leavesOut?: 'postponed'): Promise<void> {
     const { clocks } = this.#options;
-    const sink = () =>
-      (leavesOut && this.#pipeline?.stages.sink?.sink) ?? {
+    const loop = () =>
+      (leavesOut && this.#pipeline?.stages.sink?.loop) ?? {
         isPostponed: false,
         postponedPartitions: [] as readonly number[],
       };
@@ -164,10 +164,10 @@ export class PipelineHold implements Hold {
         held.isOvertaken &&
         held.hasMarks &&
         held.passed < (ends[partition] ?? 0) &&
-        !sink().postponedPartitions.includes(partition);
-      await this.#until(() => sink().isPostponed || (![...clocks.partitions].some(lags) && !clocks.isReleasing));
+        !loop().postponedPartitions.includes(partition);
+      await this.#until(() => loop().isPostponed || (![...clocks.partitions].some(lags) && !clocks.isReleasing));
     }
-    for (let polls = 1; clocks.isFinishing && !this.#isStopped && !sink().isPostponed; polls += 1)
+    for (let polls = 1; clocks.isFinishing && !this.#isStopped && !loop().isPostponed; polls += 1)
       await this.#wakeups.after(this.#wakeups.count, backoffMs(POLLS, polls), this.#options.signal).catch(() => {}); // closed
   }
 

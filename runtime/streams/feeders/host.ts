@@ -13,6 +13,7 @@ import type { Intake } from '../../pipelines/event-path/intake/intake.ts';
 import type { Source } from '../../pipelines/event-path/source/source.ts';
 import type { GeneratorSupervisor } from '../../pipelines/event-path/source/supervisor.ts';
 import type { Sink } from '../../pipelines/sink/sink.ts';
+import type { StreamLoop } from '../loop/stream-loop.ts';
 import type { DiscardsByPipeline } from '../operators/discards.ts';
 
 export interface FeedersHost {
@@ -38,10 +39,15 @@ export interface HostedPipeline {
   readonly reprocess: object | null;
   readonly stages: {
     readonly source: { readonly source: Source; readonly supervisor: GeneratorSupervisor } | null;
-    readonly sink: { readonly sink: Sink } | null;
+    readonly sink: HostedSink | null;
   };
   readonly onResume: Set<() => void>;
   warn(text: string): void;
+}
+
+export interface HostedSink {
+  readonly sink: Sink;
+  readonly loop: StreamLoop | null;
 }
 
 export interface PoolFeederAccess {

@@ -252,7 +252,7 @@ export class Merges {
   #hasStarvedClock({ topic }: PipelineConfig): boolean {
     const { checked, byName, services } = this.#host;
     return checked.pipelines.some(({ config }) => {
-      const clocks = config.topic === topic ? byName.get(config.name)?.stages.sink?.sink.clocks : null;
+      const clocks = config.topic === topic ? byName.get(config.name)?.stages.sink?.loop?.clocks : null;
       return clocks != null && !hasTimeLeft([...clocks.outlooks.values()].flat(), services.seams.clock.now());
     });
   }

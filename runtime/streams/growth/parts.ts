@@ -9,11 +9,13 @@ import type { Sharing } from '../../pipelines/base/config/sharing.ts';
 import type { TransactionWriter } from '../../pipelines/base/effects/transaction-writer.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 import type { Sink } from '../../pipelines/sink/sink.ts';
+import type { StreamLoop } from '../loop/stream-loop.ts';
 import type { OperatorStates } from '../tables/operator-states.ts';
 
 export interface GrowthParts {
   readonly config: PipelineConfig;
   readonly sink: Sink;
+  readonly loop: StreamLoop;
   readonly links: readonly OperatorLink[];
   readonly states: OperatorStates;
   readonly writer: TransactionWriter;

@@ -14,7 +14,7 @@ import { forgetKeyPartitions } from '../../../core/hooks/keyed-operators.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { runtimeClosedError } from '../../kit/runtime-closed.ts';
 import { HandlerWatches } from '../../pipelines/base/handler/watches.ts';
-import type { GrowthHold } from '../../pipelines/sink/sink-parts.ts';
+import type { GrowthHold } from '../loop/stream-loop.ts';
 import type { GrowthParts } from './parts.ts';
 import { type OpenGrowth, PlacementZnode } from './placement.ts';
 import { SplitWatch } from './split-watch.ts';
@@ -140,7 +140,7 @@ export class StateGrowth implements GrowthHold {
     if (this.#stopped?.id !== growth.id) this.#stopped = { id: growth.id, sinceMs: services.seams.clock.elapsedMs() };
     const why = `it pauses while the state of its operators moves from ${growth.from} to ${growth.to} partitions`;
     this.holdUp = this.#problem ?? why;
-    await sink.untilOperatorsRest();
+    await this.parts.loop.untilAtRest();
     const running = await this.#reportStop(growth);
     if (running.length > 0) this.holdUp = `${why}: it waits for partitions ${running.join(', ')}`;
     const assignment = sink.intake.subscription.assignments().get(0);

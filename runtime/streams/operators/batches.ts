@@ -1,5 +1,5 @@
 /**
- * Stands between the scheduler and `batch-run.ts`. It prepares the states and the limits of time for a batch, and turns the result into
+ * Stands between the loop and `batch-run.ts`. It prepares the states and the limits of time for a batch, and turns the result into
  * outcomes. For that, it cuts each range where its events part: at one that has failed, and where the batch has ended (E640).
  */
 
@@ -16,13 +16,13 @@ import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
 const BATCH_MS_MAX = 250;
 
 /** The events of a batch, by what has become of them. */
-interface Fates {
+interface Sorted {
   readonly done: PendingEvent[];
   readonly left: PendingEvent[];
   /** Those among `done` that are given up. */
   readonly failed: Map<PendingEvent, GivenUp>;
   readonly discarded: Map<PendingEvent, PlacedDiscard>;
-  /** The executor decides about these. */
+  /** fates.ts decides about these. */
   readonly failures: Outcome[];
 }
 
@@ -38,11 +38,11 @@ export class Batches {
   async run(batch: readonly PendingEvent[]): Promise<readonly Outcome[]> {
     const result = await this.#apply(batch);
     if (result === null) return [{ status: 'returned', events: batch }];
-    const fates = this.#fatesOf(batch, result);
-    const { done, left, failures } = fates;
+    const sorted = this.#sortAll(batch, result);
+    const { done, left, failures } = sorted;
     const others = [...failures, { status: 'returned', events: left } as const];
     if (done.length === 0) return others;
-    const outcome = await this.#outcomes.of(done, result.output, fates);
+    const outcome = await this.#outcomes.of(done, result.output, sorted);
     if (outcome !== null) return [outcome, ...others];
     return [{ status: 'returned', events: [...done, ...others.flatMap(({ events }) => events)] }];
   }
@@ -66,8 +66,8 @@ export class Batches {
     return await parts.site.batch({ inputs, states, msMax, isVoid });
   }
 
-  #fatesOf(batch: readonly PendingEvent[], { done, failed, discarded }: BatchResult): Fates {
-    const fates: Fates = { done: [], left: [], failed: new Map(), discarded: new Map(), failures: [] };
+  #sortAll(batch: readonly PendingEvent[], { done, failed, discarded }: BatchResult): Sorted {
+    const sorted: Sorted = { done: [], left: [], failed: new Map(), discarded: new Map(), failures: [] };
     const ended = new Set<number>();
     for (const [input, pending] of batch.entries()) {
       const count = done[input] ?? 0;
@@ -75,14 +75,14 @@ export class Batches {
       invariant(count === 0 || !ended.has(partition), 'E33: a batch passes over no event', { partition });
       if (count < pending.count) ended.add(partition);
       const discard = discarded.get(input);
-      if (discard !== undefined && !pending.isRange) fates.discarded.set(pending, discard);
-      this.#sort(pending, count, failed.length === 0 ? failed : failed.filter((one) => one.input === input), fates);
+      if (discard !== undefined && !pending.isRange) sorted.discarded.set(pending, discard);
+      this.#sort(pending, count, failed.length === 0 ? failed : failed.filter((one) => one.input === input), sorted);
     }
-    return fates;
+    return sorted;
   }
 
-  /** Adds the events of one input to the fates. @param count  how many are done */
-  #sort(pending: PendingEvent, count: number, failed: readonly FailedEvent[], fates: Fates): void {
+  /** Adds the events of one input to those lists. @param count  how many are done */
+  #sort(pending: PendingEvent, count: number, failed: readonly FailedEvent[], sorted: Sorted): void {
     const { ranges } = this.#parts;
     let rest: PendingEvent | null = pending;
     let position = 0;
@@ -95,21 +95,21 @@ export class Batches {
       return [head];
     };
     for (const one of failed) {
-      fates.done.push(...upTo(one.at));
-      for (const event of upTo(one.at + 1)) this.#addFailed(event, one, fates);
+      sorted.done.push(...upTo(one.at));
+      for (const event of upTo(one.at + 1)) this.#addFailed(event, one, sorted);
     }
-    fates.done.push(...upTo(count));
-    if (rest !== null) fates.left.push(rest);
+    sorted.done.push(...upTo(count));
+    if (rest !== null) sorted.left.push(rest);
   }
 
-  #addFailed(event: PendingEvent, { delivery, failure, by, thrown, isGivenUp }: FailedEvent, fates: Fates): void {
+  #addFailed(event: PendingEvent, { delivery, failure, by, thrown, isGivenUp }: FailedEvent, sorted: Sorted): void {
     const { ranges, calls, reports } = this.#parts;
     if (event.isRange) ranges.replace(event, delivery);
     // A call that has failed is reported already.
     if (thrown !== undefined && !calls?.hasFailedCall(event)) reports?.onThrown(event, thrown);
     if (isGivenUp && by !== undefined) {
-      fates.done.push(event);
-      fates.failed.set(event, this.#parts.failedEvents.giveUp(event, failure, by));
-    } else fates.failures.push({ status: 'failed', events: [event], failure, ...(by && { by }) });
+      sorted.done.push(event);
+      sorted.failed.set(event, this.#parts.failedEvents.giveUp(event, failure, by));
+    } else sorted.failures.push({ status: 'failed', events: [event], failure, ...(by && { by }) });
   }
 }

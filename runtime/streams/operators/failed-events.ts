@@ -2,7 +2,7 @@
  * Events that an operator throws on, under `dead-letter` or `skip`. Their batch continues, and gives them up in its own transaction. So no
  * later event is committed before them (E33), and many failures need no more commits than none.
  *
- * If that commit is refused, each of them runs again by itself, and the executor gives it up. So a dead letter that cannot be stored holds
+ * If that commit is refused, each of them runs again by itself, and fates.ts gives it up. So a dead letter that cannot be stored holds
  * up its event as it does for a handler.
  */
 
@@ -37,7 +37,7 @@ export class FailedEvents {
     this.#options = options;
   }
 
-  /** False if the executor has to decide. The rest of its partition then waits for that. */
+  /** False if fates.ts has to decide. The rest of its partition then waits for that. */
   mayGiveUp(event: PendingEvent): boolean {
     const { onPoison } = this.#options.config.handling;
     return onPoison !== 'park' && onPoison !== 'stop' && !event.isSolitary && !event.isCancelled;

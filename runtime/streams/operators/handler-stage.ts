@@ -20,7 +20,8 @@ import type { HandlerConfig } from '../../pipelines/base/config/pipeline-config.
 import type { HandlerRunner, RunnerLimits, RunnerLoad } from '../../pipelines/base/handler/handler-runner.ts';
 import { joined, type StepName } from '../../pipelines/base/handler/outcome.ts';
 import { type Commit, lettersOf } from '../../pipelines/event-path/commit/commit.ts';
-import { Executor } from '../../pipelines/event-path/executor.ts';
+import { Executor, type ExecutorOptions } from '../../pipelines/event-path/executor.ts';
+import { Fates } from '../../pipelines/event-path/fates.ts';
 import type { Limiters } from '../../pipelines/event-path/limiters.ts';
 
 interface HandlerStageOptions {
@@ -51,6 +52,7 @@ const BATCH_MS = 250;
 export class HandlerStage {
   readonly #options: HandlerStageOptions;
   readonly #scheduler: Scheduler;
+  readonly #fates: Fates;
   readonly #executor: Executor;
   /** The current batch's results so far. The pipeline commits them as one. */
   #commits: Commit[] = [];
@@ -63,17 +65,17 @@ export class HandlerStage {
     const onChange = (): void => this.#onChange();
     const add = (commit: Commit): void => {
       this.#commits.push(commit);
-      this.#executor.onCommitted([commit]);
+      this.#fates.onCommitted([commit]);
     };
     this.#options = options;
     const start = (): void => {
-      if (!this.#executor.isAborting) this.#executor.start(instantOf(seams.clock));
+      if (!this.#fates.isAborting) this.#executor.start(instantOf(seams.clock));
       onChange();
     };
     const shared =
       handler.limiter === undefined ? null : options.limiters.memberOf(handler.limiter, { pipeline, start, signal });
     this.#scheduler = new Scheduler({ limits: runner.limits, shared, hasTimes: false });
-    this.#executor = new Executor({
+    const path: ExecutorOptions = {
       pipeline,
       step,
       // Nothing can be parked here.
@@ -90,16 +92,17 @@ export class HandlerStage {
       hooks: options.hooks,
       seams,
       onChange,
-    });
+    };
     signal.addEventListener('abort', onChange, { once: true });
-    runner.listen((outcomes) => {
-      this.#executor.onOutcomes(outcomes);
+    this.#fates = new Fates(path);
+    this.#executor = new Executor(path, this.#fates, (outcomes) => {
+      this.#fates.onOutcomes(outcomes);
       onChange();
     });
   }
 
   get load(): RunnerLoad {
-    const { counts, outage, streaks, progress } = this.#executor;
+    const { counts, outage, streaks, progress } = this.#fates;
     const inner = { retried: counts.retried, retrying: this.#scheduler.counts.retrying, outage, streaks, progress };
     return { ...this.#options.runner.load, inner };
   }
@@ -142,13 +145,13 @@ export class HandlerStage {
     this.#commits = [];
     scheduler.offer(deliveries, started);
     while (scheduler.totals.unfinished > 0) {
-      if (signal.aborted || this.#executor.isAborting) return null;
+      if (signal.aborted || this.#fates.isAborting) return null;
       const now = instantOf(seams.clock);
       scheduler.wake(now);
       this.#executor.start(now);
       await this.#change(scheduler.waitMs(now));
     }
-    this.#executor.outage = null;
+    this.#fates.outage = null;
     // How long the rates hold up a batch depends on its keys, and on how many events the operators make of each.
     const growth = Math.min(2, BATCH_MS / Math.max(1, seams.clock.elapsedMs() - started.elapsedMs));
     this.#ratedMax = Math.max(1, Math.min(handler.batchMax, Math.floor(this.#ratedMax * growth)));
@@ -157,7 +160,7 @@ export class HandlerStage {
 
   /** Aborts the running events. The batch is given up, and nothing runs here again. */
   abort(reason: string): void {
-    this.#executor.isAborting = true;
+    this.#fates.isAborting = true;
     this.#options.runner.recall();
     this.#options.runner.abort(() => true, reason);
     this.#onChange();

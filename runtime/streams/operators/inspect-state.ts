@@ -12,8 +12,8 @@ import type { OperatorLink } from '../../../core/hooks/operator-host.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
-import type { InspectedRow, InspectedState, InspectRequest } from '../../pipelines/base/handler/handler-runner.ts';
 import type { OperatorStates } from '../tables/operator-states.ts';
+import type { InspectedRow, InspectedState, InspectRequest } from './inspection.ts';
 import type { StepSite, TablePlace } from './step-site.ts';
 
 const PAGE_NAMES = 1000;

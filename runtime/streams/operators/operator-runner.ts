@@ -19,44 +19,36 @@ import { loggedNames } from '../../../core/events/operators/state-log.ts';
 import type { NamePage, TableEdit, TableEntries } from '../../../core/events/operators/table-edit.ts';
 import { NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { eventCount, type PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
-import type {
-  EntryKeyFinders,
-  HandlerRunner,
-  InspectedState,
-  InspectRequest,
-  RunnerLimits,
-  RunnerLoad,
-  RunSource,
-  StreamFacts,
-  StreamReport,
-  TickKind,
-} from '../../pipelines/base/handler/handler-runner.ts';
+import type { Runner, RunnerLimits, RunnerLoad } from '../../pipelines/base/handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../../pipelines/base/handler/outcome.ts';
 import type { OperatorStates } from '../tables/operator-states.ts';
 import { BatchOutcomes } from './batch-outcomes.ts';
 import { emptyOutput } from './batch-output.ts';
 import { Batches } from './batches.ts';
 import type { HeldClocks } from './held-clocks.ts';
+import type { EntryKeyFinders, InspectedState, InspectRequest } from './inspection.ts';
 import { type RunnerParts, statesOf } from './runner-parts.ts';
-import { streamReportOf } from './stream-report.ts';
+import { type StreamFacts, type StreamReport, streamReportOf } from './stream-report.ts';
 import { TickGate } from './tick-gate.ts';
 import { Ticks } from './ticks.ts';
 import type { TimeOrders } from './time-orders.ts';
 
-export class OperatorRunner implements HandlerRunner {
+/** A tick is for `all` operators, or only for what the hold has `released`. */
+export type TickKind = 'all' | 'released';
+
+export class OperatorRunner implements Runner {
   readonly unit = 'batch';
   readonly order = 'partition';
   /** The limits are the handler's, so its stage applies them. */
   readonly limits = NO_LIMITS;
   readonly #parts: RunnerParts;
-  /** Only operators that act on time need the pause that a tick takes. */
-  readonly tick: HandlerRunner['tick'];
+  /** Runs what is due by time, and returns null if nothing was. Undefined unless an operator acts on time. */
+  readonly tick: ((kind: TickKind) => Promise<DoneOutcome | null>) | undefined;
   readonly ticker: Ticks;
   readonly clocks: HeldClocks | null;
   readonly #gate: TickGate;
   readonly #outcomes: BatchOutcomes;
   readonly #batches: Batches;
-  #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
   /** The batches that run, and how many events each has. */
   readonly #running = new Map<readonly PendingEvent[], number>();
   readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
@@ -70,7 +62,7 @@ export class OperatorRunner implements HandlerRunner {
     this.#batches = new Batches(parts, this.#outcomes);
     const { clocks } = parts;
     const ticks = new Ticks(parts, this.#outcomes, this.#gate);
-    const tick = (kind: TickKind = 'all') => this.#gate.during(() => (kind === 'all' ? ticks.all() : ticks.release()));
+    const tick = (kind: TickKind) => this.#gate.during(() => (kind === 'all' ? ticks.all() : ticks.release()));
     this.ticker = ticks;
     this.clocks = clocks;
     this.tick = !parts.chain.ticks ? undefined : (kind) => clocks?.duringTick(() => tick(kind)) ?? tick(kind);
@@ -144,7 +136,7 @@ export class OperatorRunner implements HandlerRunner {
     return this.#parts.entryKeyFinders;
   }
 
-  async held(request: InspectRequest): Promise<InspectedState> {
+  async inspect(request: InspectRequest): Promise<InspectedState> {
     const { links, states, site, seams } = this.#parts;
     const { inspectState } = await import('./inspect-state.ts');
     const calls = this.calls?.inspect(request.key) ?? [];
@@ -163,25 +155,25 @@ export class OperatorRunner implements HandlerRunner {
     this.#parts.stage?.setLimits(changed);
   }
 
-  listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void {
-    this.#onOutcomes = onOutcomes;
-    if (this.calls !== null) this.calls.onChange = () => onOutcomes([]);
+  get isParallel(): boolean {
+    return this.#parts.site.isParallel;
   }
 
-  feed(source: RunSource): void {
-    const { site, stage, batchMax, gathering } = this.#parts;
-    if (this.#running.size > 0 && !site.isParallel) return;
-    this.states.follow();
-    while (!gathering.isFull) {
-      const batch = source.takeBatch(stage?.batchMax ?? batchMax);
-      if (batch.length === 0) return;
-      if (!site.isParallel) return this.#start(batch);
-      for (const one of new Set(batch.map(({ partition }) => partition)))
-        this.#start(batch.filter(({ partition }) => partition === one));
-    }
+  /** Whether the next batch has to wait for the end of one that runs. */
+  get isOccupied(): boolean {
+    return this.#running.size > 0 && !this.#parts.site.isParallel;
   }
 
-  #start(batch: readonly PendingEvent[]): void {
+  /** Whether it has to wait for a commit. */
+  get isFull(): boolean {
+    return this.#parts.gathering.isFull;
+  }
+
+  get batchMax(): number {
+    return this.#parts.stage?.batchMax ?? this.#parts.batchMax;
+  }
+
+  run(batch: readonly PendingEvent[], onOutcomes: (outcomes: readonly Outcome[]) => void): void {
     const { clock } = this.#parts.seams;
     const count = eventCount(batch);
     const startedMs = clock.elapsedMs();
@@ -198,7 +190,7 @@ export class OperatorRunner implements HandlerRunner {
         });
         this.#running.delete(batch);
         this.calls?.onOutcomes(outcomes);
-        this.#onOutcomes(outcomes);
+        onOutcomes(outcomes);
       });
   }
 
@@ -215,6 +207,7 @@ export class OperatorRunner implements HandlerRunner {
     if (running.some((pending) => pending.status !== 'revoked' && matches(pending))) this.#parts.stage?.abort(reason);
   }
 
+  /** Deletes some of the keys' entries. Null if it has no more. */
   async erase(keys: KeySelection): Promise<DoneOutcome | null> {
     this.#parts.discards.forgetKeys();
     for (const state of (await statesOf(this.#parts, 'all'))?.values() ?? []) {

@@ -3,7 +3,6 @@
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import type { Ranges } from '../../../core/events/scheduling/ranges.ts';
 import type { Operator } from '../../../core/hooks/operator.ts';
-import type { EntryKeyFinders } from '../../pipelines/base/handler/handler-runner.ts';
 import type { CompleteSubscription } from '../../pipelines/base/plugins/complete-propagator.ts';
 import type { CallsAhead } from '../calls/calls-ahead.ts';
 import type { OperatorStates } from '../tables/operator-states.ts';
@@ -14,6 +13,7 @@ import type { FailedEvents } from './failed-events.ts';
 import type { Gathering } from './gathering.ts';
 import type { HeldClocks } from './held-clocks.ts';
 import type { InputGaps } from './input-gaps.ts';
+import type { EntryKeyFinders } from './inspection.ts';
 import type { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
 import type { StepParts } from './step-parts.ts';

@@ -47,7 +47,7 @@ export class StepReports {
     if (this.#options.hooks.hearsAttempts) this.#failed.set(event, thrown);
   }
 
-  /** The executor calls it for every event that comes back. One that its batch has given up is `done` with that batch's commit. */
+  /** fates.ts calls it for every event that comes back. One that its batch has given up is `done` with that batch's commit. */
   end(event: PendingEvent, outcome: AttemptOutcome): void {
     const thrown = this.#failed.get(event);
     if (thrown === undefined) return;

@@ -3,8 +3,22 @@
 import { loggedNames } from '../../../core/events/operators/state-log.ts';
 import type { PartitionTime, StateSize, StepStatus } from '../../../core/events/operators/stream-status.ts';
 import { partitionTimeOf } from '../../../core/events/time/partition-time.ts';
-import type { StreamFacts, StreamReport } from '../../pipelines/base/handler/handler-runner.ts';
+import type { PipelineStatus } from '../../pipelines/base/pipeline-status.ts';
 import type { RunnerParts } from './runner-parts.ts';
+
+export type StreamReport = Pick<PipelineStatus, 'steps' | 'eventTime' | 'threads'>;
+
+/** What the report needs to know of the rest of its pipeline. */
+export interface StreamFacts {
+  readonly isPaused: boolean;
+  /** Operators keep the order of a partition, so any parked event blocks it. */
+  readonly parkedPartitions: readonly number[];
+  /** Why its merge waits, and why its silence does not count. Null if that is not so. */
+  readonly mergeWait: string | null;
+  readonly idleWait: string | null;
+  /** The values of a definition's `keep`, which are in the store of keys. */
+  keptBy(step: string): StateSize;
+}
 
 export function streamReportOf(parts: RunnerParts, facts: StreamFacts): StreamReport {
   const { threads } = parts.site;

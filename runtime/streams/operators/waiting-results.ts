@@ -62,7 +62,7 @@ export class WaitingResults {
     );
   }
 
-  /** The executor keeps the backoff of an event. */
+  /** The scheduler keeps the backoff of an event. */
   holdsTick(partition: number): boolean {
     const wait = this.#waits.tick.get(partition);
     return wait !== undefined && this.#seams.clock.elapsedMs() < wait.atMs;
@@ -112,7 +112,7 @@ export class WaitingResults {
   /**
    * @param failures  the call's outputs, or none if no result has failed
    * @param hasMoreDue  whether the call has left some of what is due
-   * @returns null if the call counts. Otherwise undo it: the failure makes the executor wait without using an attempt
+   * @returns null if the call counts. Otherwise undo it: the failure makes the event wait without using an attempt
    */
   after(failures: readonly CompleteOutput[], { partition }: PartitionState, hasMoreDue: boolean): Failure | null {
     const by = this.#by;

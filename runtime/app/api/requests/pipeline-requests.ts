@@ -5,7 +5,7 @@ import { derived, flag, number, oneOf, optional, text } from '../../../../core/k
 import { type AdminRequestGroup, answered, streamed } from '../../../kit/admin/admin-requests.ts';
 import type { ParkedEvent } from '../../../pipelines/base/pipeline-status.ts';
 import { firstStates, type KeyState, type TimerOfKey } from '../../../pipelines/base/state/key-states.ts';
-import { RELEASE_MODES } from '../../../pipelines/event-path/executor.ts';
+import { RELEASE_MODES } from '../../../pipelines/event-path/fates.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { partition } from '../../calls/operations/param-fields.ts';
 import { PAUSE } from '../../calls/operations/table.ts';

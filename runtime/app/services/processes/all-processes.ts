@@ -18,7 +18,6 @@ import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
-import type { InspectedState, InspectRequest } from '../../../pipelines/base/handler/handler-runner.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { RequestRedrive } from '../../../pipelines/lifecycle/catalog-access.ts';
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
@@ -34,6 +33,7 @@ import type {
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
 import type { FeederRequest } from '../../../streams/feeders/feeder-reports.ts';
 import type { DescribedFeeders } from '../../../streams/feeders/host.ts';
+import type { InspectedState, InspectRequest } from '../../../streams/operators/inspection.ts';
 import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';

@@ -483,7 +483,7 @@ export class Committer implements Commits, HeldCommits {
     else this.#refuse(commit, error);
   }
 
-  /** Usually the executor then fails the commit's events. A commit that has only a dead letter is tried again after a pause instead. */
+  /** Usually the commit's events then fail. A commit that has only a dead letter is tried again after a pause instead. */
   #refuse(commit: Commit, error: unknown): void {
     const { seams, signal, letters, listener } = this.#options;
     if (error instanceof LeftError) {

@@ -140,7 +140,7 @@ export async function progressOf(running: RunningPipelines, request: ProgressReq
   const { pipeline, reach, ends } = request;
   const own = await OWN_PROGRESS[reach](running, pipeline, ends);
   const progress = (await awaitsPostponed(running, pipeline, {})) ? { ...own, holdsMerges: true } : own;
-  if (running.named(pipeline).stages.sink?.sink.clocks == null || progress.blocked.length > 0) return progress;
+  if (running.named(pipeline).stages.sink?.loop?.clocks == null || progress.blocked.length > 0) return progress;
   return await withAnySignal([running.ended.signal], async (signal, end) => {
     const late = running.services.seams.clock.wait(RELEASE_MS, signal).then(() => NO_PROGRESS);
     const released = untilReleased(running, pipeline, { signal }).then(() => progress);
@@ -178,7 +178,7 @@ async function finishedProgress(running: RunningPipelines, pipeline: string, end
   const excused = new Set(postponed.map((event) => queueOf(event).key));
   const ownEnds = endsOf(reached, ends);
   if (!(await hasBacklog(intake, ownEnds, excused))) {
-    const behind = running.named(pipeline).stages.sink?.sink.postponedPartitions ?? [];
+    const behind = running.named(pipeline).stages.sink?.loop?.postponedPartitions ?? [];
     const holdsMerges =
       behind.some((one) => !settled.includes(one)) ||
       postponed.some(({ hasCredit, partition, delivery }) => hasCredit && delivery.offset < (ends[partition] ?? 0));
@@ -209,9 +209,9 @@ async function untilReleased(
   { awaitsCalls, signal }: CatchUpOptions,
 ): Promise<void> {
   for (let looks = 1; ; looks += 1) {
-    const sink = running.named(pipeline).stages.sink?.sink;
-    await sink?.clocks?.untilReleased(awaitsCalls ? undefined : 'postponed');
-    if (!sink?.hasWaitingResults || !sink.clocks?.isOverdue || running.named(pipeline).state === 'paused') return;
+    const loop = running.named(pipeline).stages.sink?.loop;
+    await loop?.clocks?.untilReleased(awaitsCalls ? undefined : 'postponed');
+    if (!loop?.hasWaitingResults || !loop.clocks?.isOverdue || running.named(pipeline).state === 'paused') return;
     signal?.throwIfAborted();
     await running.services.seams.clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
   }

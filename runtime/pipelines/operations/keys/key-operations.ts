@@ -28,7 +28,7 @@ import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { withCode } from '../../../../core/kit/errors.ts';
 import { splitTableName } from '../../../../core/kit/table-names.ts';
 import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
-import type { InspectedState, InspectRequest } from '../../base/handler/handler-runner.ts';
+import type { InspectedState, InspectRequest } from '../../../streams/operators/inspection.ts';
 import { KeptTable } from '../../base/state/kept-table.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 import type { StatesSelection } from '../../base/state/selected-states.ts';
@@ -116,7 +116,7 @@ export class KeyOperations {
 
   /** @internal What the pipeline's operators hold for a key, in the partitions of this process. */
   async held(pipeline: string, request: InspectRequest): Promise<InspectedState> {
-    const held = await this.#running.named(pipeline).stages.sink?.sink.keys.held(request);
+    const held = await this.#running.named(pipeline).stages.sink?.loop?.runner.inspect(request);
     return held ?? { rows: [], notes: [] };
   }
 

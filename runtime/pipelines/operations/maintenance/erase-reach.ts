@@ -50,7 +50,7 @@ async function underOtherKeys(erase: ErasureOptions): Promise<readonly string[]>
 async function inOperators({ config, running, services }: ErasureOptions): Promise<readonly string[]> {
   const stays = new Set<string>();
   for (const { name, storedName } of config.pipelines) {
-    const finders = running.get(name)?.stages.sink?.sink.keys.entryKeyFinders;
+    const finders = running.get(name)?.stages.sink?.loop?.runner.entryKeyFinders;
     if (finders === undefined || ![...finders.values()].includes(null)) continue;
     for await (const events of services.topics.get(stateTopicOf(storedName))?.propagator.scan(services.closing) ?? []) {
       for (const { operator } of events.flatMap((event) => readStateEvent(event) ?? []))

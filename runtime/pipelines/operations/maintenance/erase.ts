@@ -230,7 +230,7 @@ export class Erasure {
     });
     if (this.#merging.length > 0) services.merges().resume({ keys: this.#keys, ends: new Map(ends) });
     for (const { intake } of this.#sinks) await this.#wait(intake.store.mirror.purge());
-    for (const { parts } of this.#sinks) await this.#wait(Promise.resolve(parts.options.runner.states?.purge()));
+    for (const { stages } of this.#pipelines) await this.#wait(Promise.resolve(stages.sink?.states?.purge()));
     for (const storedName of intent.pipelines) await local.clearUnusedStores(storedName);
     await this.#purgeMirrors();
     if (this.#isLeader) await this.#wait(this.#discardExternalLetters());
@@ -445,7 +445,7 @@ export class Erasure {
   ): Promise<Record<'entries' | 'operators' | 'inUse', readonly string[]>> {
     const { running, services } = this.#options;
     const { name = '' } = this.#configs.find(({ storedName }) => stateTopicOf(storedName) === topic) ?? {};
-    const keyFinders = running.get(name)?.stages.sink?.sink.keys.entryKeyFinders;
+    const keyFinders = running.get(name)?.stages.sink?.loop?.runner.entryKeyFinders;
     if (keyFinders === undefined) return { entries: [], operators: [], inUse: [] };
     const [entries, removed] = [new Set<string>(), new Set<string>()];
     // A key from `keyBy` passes no gate, so it may be in a new shared entry already (E717).
@@ -502,7 +502,7 @@ export class Erasure {
         !sink.intake.hasAllPartitions
       )
         left.push({ kind: 'process', detail: `other processes run partitions of pipeline ${name}: erase there too` });
-      for (const [operator, keyOfEntry] of sink?.keys.entryKeyFinders ?? []) {
+      for (const [operator, keyOfEntry] of stages.sink?.loop?.runner.entryKeyFinders ?? []) {
         const detail = `operator ${operator} of pipeline ${name} keeps its state, because it has no keyOfEntry`;
         if (keyOfEntry === null) left.push({ kind: 'operator', detail });
       }

@@ -8,7 +8,7 @@ import { quietPartitions, waitsForEvents } from '../../../../core/events/notices
 import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { type Watermarks, watermarksOf } from '../../../streams/feeders/feeder-reports.ts';
-import type { HoldView } from '../../base/handler/handler-runner.ts';
+import type { HeldClocks } from '../../../streams/operators/held-clocks.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import type { Sink } from '../../sink/sink.ts';
 
@@ -17,7 +17,7 @@ const ASKS = { delayMs: 10_000, maxDelayMs: 600_000 };
 interface Reader {
   readonly name: string;
   readonly sink: Sink;
-  readonly clocks: HoldView;
+  readonly clocks: HeldClocks;
 }
 
 interface Measured {
@@ -30,7 +30,7 @@ interface Measured {
 
 export class QuietWatch implements NoticeSource {
   readonly #running: RunningPipelines;
-  readonly #measured = new WeakMap<HoldView, Measured>();
+  readonly #measured = new WeakMap<HeldClocks, Measured>();
 
   constructor(running: RunningPipelines) {
     this.#running = running;
@@ -49,8 +49,8 @@ export class QuietWatch implements NoticeSource {
 
   #readers(): readonly Reader[] {
     return this.#running.all().flatMap(({ name, state, stages }) => {
-      const sink = stages.sink?.sink;
-      return state === 'running' && sink?.clocks ? { name, sink, clocks: sink.clocks } : [];
+      const { sink, loop } = stages.sink ?? {};
+      return state === 'running' && sink && loop?.clocks ? { name, sink, clocks: loop.clocks } : [];
     });
   }
 
@@ -79,7 +79,7 @@ export class QuietWatch implements NoticeSource {
   }
 
   /** A later clock waits for an earlier one, so only the first counts. */
-  #remarkOf(clocks: HoldView): Remark | null {
+  #remarkOf(clocks: HeldClocks): Remark | null {
     const measured = this.#measured.get(clocks);
     if (measured === undefined) return null;
     const all = [...measured.ofOthers, ...watermarksOf(clocks)];

@@ -124,7 +124,7 @@ function actsOnTime({ byName }: RunningPipelines, name: string): boolean {
 }
 
 function mayRefuseLate(running: RunningPipelines, name: string): boolean {
-  const runner = running.byName.get(name)?.stages.sink?.sink.parts.options.runner;
+  const runner = running.byName.get(name)?.stages.sink?.loop?.runner;
   return actsOnTime(running, name) && runner?.takesLateValues !== true;
 }
 

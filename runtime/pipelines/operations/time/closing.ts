@@ -17,7 +17,7 @@ export function closeOwn({ config, byName, services }: RunningPipelines, request
   const stage = running?.stages.sink;
   if (!stage?.orders || running?.reprocess || (services.rounds.of(storedName) ?? FIRST_ROUND) !== round) return NOTHING;
   const closing = stage.orders.closeUpTo(toMs ?? Number.NEGATIVE_INFINITY);
-  if (closing.open.length > 0 || closing.closed.length === 0) stage.sink.tickSoon();
+  if (closing.open.length > 0 || closing.closed.length === 0) stage.loop?.ticks.tickSoon();
   return closing;
 }
 
@@ -49,8 +49,8 @@ export async function untilClosed(
     if (state === 'paused') throw pausedError(name);
     const wait = running.services.seams.clock.wait(backoffMs(LOOKS, looks), signal);
     // Other processes don't announce their progress, and ticks make none while results wait for their target.
-    await (own.open.length > 0 && !stages.sink?.sink.hasWaitingResults
-      ? Promise.race([stages.sink?.sink.untilTicked(), wait])
+    await (own.open.length > 0 && !stages.sink?.loop?.hasWaitingResults
+      ? Promise.race([stages.sink?.loop?.untilTicked(), wait])
       : wait);
   }
 }

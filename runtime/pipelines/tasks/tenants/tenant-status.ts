@@ -2,7 +2,7 @@
 
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { REASONS, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
-import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
+import type { Runner } from '../../base/handler/handler-runner.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { Tasks } from '../tasks.ts';
 
@@ -11,7 +11,7 @@ const LISTED_MAX = 10;
 interface SinkView {
   readonly intake: Pick<Intake, 'scheduler' | 'store' | 'feed' | 'partitionOf'>;
   readonly tasks: Tasks | null;
-  readonly runner: Pick<HandlerRunner, 'load'>;
+  readonly runner: Pick<Runner, 'load'>;
   readonly isPaused: boolean;
 }
 
