@@ -1,7 +1,7 @@
 /** What the operators of one pipeline hold for a key: open windows with their results so far, rows, waiting events and entries. */
 
 import type { JSX } from 'preact';
-import type { InspectedRow, InspectedState } from '#runtime/pipelines/base/handler/handler-runner.js';
+import type { InspectedRow, InspectedState } from '#runtime/streams/operators/inspection.js';
 import { linkTo } from './route.js';
 import { Badge, timeText } from './widgets.js';
 

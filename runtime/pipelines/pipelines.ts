@@ -13,7 +13,7 @@
  *     checkpoint.ts         publishes them together with the generator's checkpoint
  *     topic.ts              gives them to the propagator, and shows them to observers
  *     intake.ts             pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
- *     executor.ts           starts it, and decides what follows from the outcome: a commit, a retry, or a dead letter
+ *     executor.ts           starts it. fates.ts decides what follows from the outcome: a commit, a retry, or a dead letter
  *     slot-runner.ts        sends it to a thread, where slots.ts calls the handler
  *     committer.ts          commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
  *
