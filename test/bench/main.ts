@@ -42,6 +42,7 @@ import { startBench } from './start-bench.ts';
 import { stepThreadsBench } from './step-threads-bench.ts';
 import { stepsBench } from './steps-bench.ts';
 import { streamCostBench } from './stream-cost-bench.ts';
+import { streamKindsBench } from './stream-kinds-bench.ts';
 import { streamsBench } from './streams-bench.ts';
 import { subscribersBench } from './subscribers-bench.ts';
 import { tenantsBench } from './tenants-bench.ts';
@@ -72,6 +73,7 @@ const BENCHES = {
   chunks: chunksBench,
   streams: streamsBench,
   'stream-cost': streamCostBench,
+  'stream-kinds': streamKindsBench,
   'one-pipeline': onePipelineBench,
   'live-event': liveEventBench,
   'step-threads': stepThreadsBench,

@@ -41,6 +41,7 @@ const REPEATS: Readonly<Record<string, number>> = {
   kafka: 2,
   keys: 2,
   'live-tables': 1,
+  'stream-kinds': 1,
   'long-requests': 9,
 };
 const REPEATS_OF_OTHERS = 3;
@@ -52,7 +53,7 @@ export const HELP = `npm run bench -- <name> [options]
 
   headline    every figure of the README, in about a quarter of an hour. It needs a JDK, Maven, redis-server, unshare and ip.
               It keeps each finished part for this commit and machine, and then measures only the missing ones. --only repeats some:
-              streams, dashboard, handlers, jobs, host, requests, workflow, start, zookeeper or kafka, separated by |.
+              sql-tables, streams, dashboard, handlers, jobs, host, requests, workflow, start, zookeeper or kafka, separated by |.
               --record also writes the README's table, once all parts are there
   zookeeper   three durable replicas against three Apache ZooKeeper servers (3.9, fetched by Maven): throughput, latency,
               first write, write gap when the leader dies, memory
@@ -112,6 +113,9 @@ export const HELP = `npm run bench -- <name> [options]
               --only aims: each load that has an aim, beside release 0.2.0 and Kafka Streams. --baseline takes several, with commas
   stream-cost calls and allocations for each event of a dashboard and of a kept count. It fails if a count misses its floor.
               --only dashboard, count, calls or heap. --quick: a third of the events, and no failure
+  stream-kinds
+              each kind of step beside the last release. --only takes backfill, reprocess, late, groupBy, sessions, process, mapAsync, to,
+              threads or kit; log or kafka; small or large. Separate them by |
   one-pipeline
               a definition with keep beside a handler with state: commits, bytes, topics and times. It fails if a count misses its floor
   live-event  one live event in a definition that merges, and in one that does not: messages to other threads, and processor time

@@ -9,16 +9,17 @@ export interface Part {
   readonly anchor: string;
   /** The heads of the sides' columns begin with these. */
   readonly ours: string;
-  readonly rival?: string;
+  readonly rivals?: readonly string[];
 }
 
 /** In the order in which they run. Each name is also that of its markers in RESULTS.md. */
 export const PARTS = {
+  'sql-tables': { args: ['sql-tables'], anchor: 'sql-tables', ours: 'SQL tables', rivals: ['`node:sqlite`', 'PGlite'] },
   streams: {
     args: ['streams', '--only', 'scan|tumbling|join'],
     anchor: 'streams-beside-kafka-streams',
     ours: 'ours',
-    rival: 'Kafka Streams',
+    rivals: ['Kafka Streams'],
   },
   dashboard: { args: ['live-tables', '--only', 'import'], anchor: 'a-dashboard', ours: 'measured' },
   handlers: {
@@ -26,35 +27,35 @@ export const PARTS = {
     size: ['--seconds', '2', '--warmup', '4'],
     anchor: 'handlers-beside-bullmq',
     ours: 'ours',
-    rival: 'BullMQ',
+    rivals: ['BullMQ'],
   },
-  jobs: { args: ['jobs', '--only', 'flowing|awaited'], anchor: 'jobs', ours: 'ours', rival: 'BullMQ' },
+  jobs: { args: ['jobs', '--only', 'flowing|awaited'], anchor: 'jobs', ours: 'ours', rivals: ['BullMQ'] },
   host: {
     args: ['host', '--only', 'drain|empty', '--thread', 'main'],
     size: ['--sizes', '20000'],
     anchor: 'the-host',
     ours: 'ours',
-    rival: 'BullMQ',
+    rivals: ['BullMQ'],
   },
   requests: {
     args: ['keys', '--only', '10,000 keys, per second'],
     size: ['--seconds', '2', '--warmup', '5'],
     anchor: 'requests-beside-restate',
     ours: 'ours',
-    rival: 'Restate',
+    rivals: ['Restate'],
   },
   workflow: {
     args: ['keys', '--only', '200 steps with results of 1 KB, ms'],
     size: ['--seconds', '1'],
     anchor: 'a-workflow-beside-restate',
     ours: 'ours',
-    rival: 'Restate',
+    rivals: ['Restate'],
   },
   start: {
     args: ['start', '--only', 'one', '--no-life'],
     anchor: 'start',
     ours: '`defineApp`',
-    rival: 'Restate',
+    rivals: ['Restate'],
   },
   zookeeper: {
     args: ['zookeeper', '--only', 'setData 100 × 10', '--no-life'],
@@ -62,7 +63,7 @@ export const PARTS = {
     size: ['--seconds', '2', '--warmup', '15'],
     anchor: 'znodes-beside-apache-zookeeper',
     ours: 'Threadkeeper',
-    rival: 'Apache ZooKeeper',
+    rivals: ['Apache ZooKeeper'],
   },
   kafka: {
     args: ['kafka', '--only', 'defaults'],
@@ -70,7 +71,7 @@ export const PARTS = {
     size: ['--seconds', '4', '--warmup', '16'],
     anchor: 'kafkas-port-beside-apache-kafka',
     ours: 'Threadkeeper',
-    rival: 'Apache Kafka',
+    rivals: ['Apache Kafka'],
   },
 } as const satisfies Record<string, Part>;
 
@@ -89,6 +90,24 @@ export interface Claim {
 const MICROS = 'processor time for each event, µs';
 
 export const CLAIMS: readonly Claim[] = [
+  {
+    work: '[µs per row] to import a SQL table',
+    part: 'sql-tables',
+    row: 'import, µs of processor time for each event',
+    better: 'lower',
+  },
+  {
+    work: '[ms for three reports] on its 200,000 rows',
+    part: 'sql-tables',
+    row: 'the three reports, ms',
+    better: 'lower',
+  },
+  {
+    work: '[ms from a change] to its live top ten',
+    part: 'sql-tables',
+    row: 'from a change to the live top ten, ms',
+    better: 'lower',
+  },
   { work: '[µs per event] in a `window`', part: 'streams', row: `tumbling windows: ${MICROS}`, better: 'lower' },
   { work: '[µs per event] in a `join`', part: 'streams', row: `join: ${MICROS}`, better: 'lower' },
   { work: '[µs per event] in `scan().keep()`', part: 'streams', row: `scan, keep: ${MICROS}`, better: 'lower' },

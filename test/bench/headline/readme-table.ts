@@ -8,7 +8,7 @@ export function readmeTable(reportOf: (part: PartName) => string, commit: string
   const [processor] = machine.split(',');
   const node = /Node\.js v(\d+)/.exec(machine)?.[1];
   return [
-    `\`npm run bench -- headline\` measured commit ${commit} on ${processor} with Node.js ${node}. The figures are medians of three alternating runs, and the better one is bold. All sides sync to disk, except Apache Kafka. [RESULTS.md](${RESULTS}) has the methods.`,
+    `\`npm run bench -- headline\` measured commit ${commit} on ${processor} with Node.js ${node}. The figures are medians of three alternating runs, and the best one is bold. All sides sync to disk, except Apache Kafka. [RESULTS.md](${RESULTS}) has the methods.`,
     '',
     '| work | Threadkeeper | compared with |',
     '|---|--:|---|',
@@ -18,14 +18,15 @@ export function readmeTable(reportOf: (part: PartName) => string, commit: string
 
 /** @throws if the report lacks a side's figure */
 export function readmeRow({ work, part, row, better }: Claim, report: string): string {
-  const { anchor, ours, rival }: Part = PARTS[part];
+  const { anchor, ours, rivals = [] }: Part = PARTS[part];
   const link = work.replace(']', `](${RESULTS}#${anchor})`);
-  const us = medianIn(report, row, ours);
-  if (rival === undefined) return `| ${link} | ${withCommas(us)} | |`;
-  const them = medianIn(report, row, rival);
-  const lead = (Number(us) - Number(them)) * (better === 'higher' ? 1 : -1);
-  const cell = (median: string, margin: number) => (margin > 0 ? `**${withCommas(median)}**` : withCommas(median));
-  return `| ${link} | ${cell(us, lead)} | ${rival}: ${cell(them, -lead)} |`;
+  const medians = [ours, ...rivals].map((side) => medianIn(report, row, side));
+  const sign = better === 'higher' ? 1 : -1;
+  const isBest = (at: number): boolean =>
+    rivals.length > 0 && medians.every((other, of) => of === at || sign * (Number(medians[at]) - Number(other)) > 0);
+  const [us, ...them] = medians.map((median, at) => (isBest(at) ? `**${withCommas(median)}**` : withCommas(median)));
+  const compared = rivals.map((rival, at) => ` ${rival}: ${them[at]}`).join(',');
+  return `| ${link} | ${us} |${compared} |`;
 }
 
 /** As it is printed, from the first table that has this row. */
