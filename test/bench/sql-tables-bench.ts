@@ -15,7 +15,7 @@ import type { Figures } from './sql-tables-side.ts';
 
 const SIDE = fileURLToPath(moduleUrl('./sql-tables-side.ts', import.meta.url));
 const PGLITE = '@electric-sql/pglite@0.6.4';
-const SIDES = { sqlite: '`node:sqlite` by hand', pglite: 'PGlite', tables: 'SQL tables' };
+const SIDES = { tables: 'SQL tables', sqlite: '`node:sqlite` by hand', pglite: 'PGlite' };
 const BUILD_MIB_MAX = 300;
 const ROWS: Readonly<Record<keyof Figures, string>> = {
   importMicros: 'import, µs of processor time for each event',

@@ -1,6 +1,6 @@
 /**
  * Each row of the README's table is a row of the section of RESULTS.md that it links to, and that section has at least three runs.
- * The better figure is bold, and all rows are from the one run of `headline` that the README names.
+ * The best figure is bold, and all rows are from the one run of `headline` that the README names.
  */
 
 import { readPage } from '../support/page-files.ts';
@@ -44,17 +44,20 @@ const results = sectionsOf('test/bench/RESULTS.md');
 const performance = sectionsOf('README.md').get('performance') ?? '';
 const [, , ...claims] = rowsOf(performance);
 
+const plain = (figure: string): string => figure.replace(/[*,]/g, '');
+/** Each as its name and its figure. */
+const rivalsIn = (cell: string): string[][] => (cell === '' ? [] : cell.split(', ').map((one) => one.split(': ')));
+
 /** The record in RESULTS.md that has the figures of a row of the README. */
-function recordOf([work = '', ...cells]: readonly string[]): string {
-  const [ours, compared = ''] = cells.map((cell) => cell.replace(/[*,]/g, ''));
-  const [rival = '', theirs] = compared.split(': ');
+function recordOf([work = '', ours = '', compared = '']: readonly string[]): string {
   const section = results.get(/RESULTS\.md#([\w-]+)/.exec(work)?.[1] ?? '') ?? '';
   const record = section.match(/<!-- begin .*?<!-- end /gs)?.find((text) => {
     const [heads = [], ...rows] = rowsOf(text);
     return rows.some((row) => {
       const [first, ...others] = mediansOf(heads, row);
-      const hasRival = others.some(({ head, median }) => head.startsWith(rival) && median === theirs);
-      return first?.median === ours && (compared === '' || hasRival);
+      const hasFigure = ([rival = '', figure = '']: readonly string[]): boolean =>
+        others.some(({ head, median }) => head.startsWith(rival) && median === plain(figure));
+      return first?.median === plain(ours) && rivalsIn(compared).every(hasFigure);
     });
   });
   assert.ok(record, `no row has ${ours} for us and "${compared}"`);
@@ -70,15 +73,14 @@ for (const claim of claims) {
   });
 }
 
-t('the better figure of each row is bold, and no other', () => {
-  for (const [work = '', ...cells] of claims) {
-    const [ours = 0, theirs = ours] = cells
-      .flatMap((cell) => cell.replaceAll(',', '').match(/[\d.]+/) ?? [])
-      .map(Number);
-    const lead = work.includes('per second') ? ours - theirs : theirs - ours;
+t('the best figure of each row is bold, and no other', () => {
+  for (const [work = '', ours = '', compared = ''] of claims) {
+    const figures = [ours, ...rivalsIn(compared).map(([, figure = '']) => figure)];
+    const scores = figures.map((one) => Number(plain(one)) * (work.includes('per second') ? 1 : -1));
+    const isBest = (score: number) => scores.length > 1 && scores.filter((other) => other >= score).length === 1;
     assert.equal(
-      cells.map((cell) => cell.includes('**')),
-      [lead > 0, lead < 0],
+      figures.map((one) => one.includes('**')),
+      scores.map(isBest),
       work,
     );
   }
