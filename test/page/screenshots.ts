@@ -83,7 +83,7 @@ async function saveStream(): Promise<void> {
       if (second === 2) await runtime.publish('calls', callsBetween(nowMs - 900_000, nowMs - 899_700));
       await pause(1000);
     }
-    const page = await looking.at(`${served}#/pipelines?name=usage`, { viewport: { ...viewport, height: 1260 } });
+    const page = await looking.at(`${served}#/pipelines?name=usage`, { viewport: { ...viewport, height: 1500 } });
     await page.getByRole('table', { name: 'Event time' }).waitFor();
     await page.waitForLoadState('networkidle');
     await save(page, 'stream');
@@ -132,7 +132,7 @@ async function saveDemo(): Promise<void> {
   });
   try {
     await pause(1000 * SECONDS);
-    const table = await looking.at(`${address}#/pipelines?name=dashboard`, { viewport: { ...viewport, height: 802 } });
+    const table = await looking.at(`${address}#/pipelines?name=dashboard`, { viewport: { ...viewport, height: 850 } });
     await table.locator('.kept canvas').last().waitFor();
     await save(table, 'kept-table');
     for (const [name, view] of Object.entries(PICTURES)) {
