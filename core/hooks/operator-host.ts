@@ -14,7 +14,8 @@ import { type CloudEvent, type EventInit, keyOf } from '../events/envelope/envel
 import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { AbsentParts } from '../events/notices/absent-parts.ts';
-import { newestMsIn } from '../events/operators/event-clock.ts';
+import { addCounts } from '../events/operators/discard-rate.ts';
+import { CLOCK_ENTRY } from '../events/operators/event-clock.ts';
 import { LentRows } from '../events/operators/lent-rows.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { keysIn } from '../events/operators/shared-entries.ts';
@@ -22,7 +23,6 @@ import { ShownSteps } from '../events/operators/shown-steps.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
 import { copyOf } from '../events/operators/state-values.ts';
 import type { InnerSteps, StepCounts } from '../events/operators/step-counts.ts';
-import type { PlainValue } from '../events/records/cause.ts';
 import type { KeptValue } from '../events/state/kept-values.ts';
 import type { Lateness } from '../events/time/late-events.ts';
 import { TimeMovers } from '../events/time/time-movers.ts';
@@ -31,9 +31,6 @@ import { messageOf } from '../kit/errors.ts';
 import type { CheckResult, Discard, Operator, OperatorOutput, OperatorScope, SetAsideLetter } from './operator.ts';
 
 export const OUTPUTS_MAX = 4096;
-
-/** Stands for the event of a plain record, which has no trace to pass on. */
-const UNTRACED: CloudEvent = { specversion: '1.0', id: '', source: '', type: '' };
 
 export interface OperatorLink {
   /** The name of the operator, and of the plugin that provides it. */
@@ -116,6 +113,8 @@ export function orderOf(links: readonly Pick<OperatorLink, 'position'>[]): reado
   return [...links.keys()].sort((a, b) => positionOf(a) - positionOf(b));
 }
 
+type OpenScope = { -readonly [Name in keyof OperatorScope]: OperatorScope[Name] };
+
 export class OperatorHost {
   readonly links: readonly OperatorLink[];
   readonly order: readonly number[];
@@ -124,39 +123,50 @@ export class OperatorHost {
   readonly inputs: number[];
   /** Set if its only operator is a stream. */
   readonly inner: InnerSteps | undefined;
-  /** Whether `read` works. */
-  readonly readsRecords: boolean;
-  /** What the tools show as its steps, and their counts in the last call. */
+  /** Set if that takes plain records. Call it with the scope of `begin`, and pass what it gives to `completeAll` or `errorOf`. */
+  readonly read: Operator['read'];
+  /** What the tools show as its steps. */
   readonly steps: ShownSteps;
   /** Whether an operator has asked for another tick in the last call. */
   hasMoreDue = false;
-  /** The caller sets these two, and each operator gets them in its scope. */
+  /** The caller sets it, and each operator gets it in its scope. */
   checkResult: CheckResult | undefined;
-  isTimeUp: OperatorScope['isTimeUp'];
-  /** The caller sets these four before each event. */
-  eventMs: number | undefined;
-  topic: string | undefined;
-  place: OperatorScope['place'];
-  prepared: OperatorScope['prepared'];
   /** Of the event or tick at hand. */
   state!: PartitionState;
-  #nowMs = 0;
   readonly movers = new TimeMovers();
   readonly lentRows = new LentRows();
+  /** The caller sets the members from `topic` on before each event. A lone stream gets this very object, and any other operator a copy. */
+  readonly scope: OpenScope = {
+    state: NO_STATE,
+    partition: 0,
+    nowMs: Number.NaN,
+    tickAgain: () => {
+      this.hasMoreDue = true;
+    },
+    movers: this.movers,
+    checkResult: undefined,
+    topic: undefined,
+    place: undefined,
+    prepared: undefined,
+    eventMs: undefined,
+    isTimeUp: undefined,
+  };
+  readonly #stream: InnerSteps | undefined;
   readonly #linked: OperatorSteps | null;
   readonly #complete: HostOptions['complete'];
 
   constructor(links: readonly OperatorLink[], { complete, link, resultsFailAlone = true }: HostOptions) {
+    const first = links[0]?.operator;
     this.links = links;
     this.order = orderOf(links);
     this.resultsFailAlone = resultsFailAlone;
     this.inputs = links.map(() => 0);
     this.#complete = complete;
-    const stream = links[0]?.operator.steps;
-    this.inner = links.length === 1 ? stream : undefined;
-    this.readsRecords = this.inner !== undefined && links[0]?.operator.read !== undefined && !links[0].operator.calls;
+    this.#stream = first?.steps;
+    this.inner = links.length === 1 ? this.#stream : undefined;
+    this.read = this.inner !== undefined && !first?.calls ? first?.read : undefined;
     this.#linked = this.inner === undefined ? link(this) : null;
-    this.steps = new ShownSteps(stream, this.#linked && { links, order: this.order, counts: this.#linked.counts });
+    this.steps = new ShownSteps(this.#stream, this.#linked && { links, order: this.order });
   }
 
   /** Whether any operator has a `tick`. */
@@ -167,38 +177,19 @@ export class OperatorHost {
   /** @param place  where in `order` it enters @throws OperatorError, with the state rolled back */
   apply(event: CloudEvent, state: PartitionState, nowMs: number, place = 0): readonly CompleteOutput[] {
     // `atomically` would cost each event a closure.
-    const undo = state.savepoint();
-    this.#begin(state, nowMs);
+    const savepoints = state.savepoints();
+    this.begin(state, nowMs);
     try {
-      return this.#linked?.push(event, place) ?? this.#completeAll(this.call(0, event), event);
+      return this.#linked?.push(event, place) ?? this.completeAll(this.call(0, event), event);
     } catch (error) {
-      undo();
+      state.undoTo(savepoints);
       throw error;
     }
   }
 
-  /** Like `apply`, for a stream and a plain record. @throws OperatorError. The caller has to roll the state back */
-  read(record: PlainValue, state: PartitionState, nowMs: number): readonly CompleteOutput[] {
-    const link = this.links[0] as OperatorLink;
-    const table = link.operator.timed && state.tables[0];
-    const beforeMs = table ? newestMsIn(table) : 0;
-    this.#begin(state, nowMs);
-    this.inputs[0] = 1;
-    let made: readonly OperatorOutput[];
-    try {
-      made = link.operator.read?.(record, this.#scopeOf(0)) ?? [];
-    } catch (cause) {
-      throw errorOf(link, cause);
-    }
-    if (table) this.movers.note(table, beforeMs, record.cause, record.key === '' ? null : record.key, nowMs);
-    let areKept = true;
-    for (const { kept } of made) areKept &&= kept !== undefined;
-    return areKept ? (made as readonly CompleteOutput[]) : this.#completeAll(made, UNTRACED);
-  }
-
   /** For an event that has passed the operators before. */
-  bypass(event: CloudEvent): readonly CompleteOutput[] {
-    this.#clearCounts();
+  bypass(event: CloudEvent, state: PartitionState, nowMs: number): readonly CompleteOutput[] {
+    this.begin(state, nowMs);
     return [{ event, topic: null }];
   }
 
@@ -214,32 +205,39 @@ export class OperatorHost {
     runningMs = Infinity,
     only?: readonly number[],
   ): readonly CompleteOutput[] {
-    this.#begin(state, nowMs);
+    this.begin(state, nowMs);
     return atomically(state, () => {
       if (this.#linked !== null) return this.#linked.tick(runningMs, only);
-      return only?.includes(0) === false ? [] : this.#completeAll(this.callTick(0, runningMs), null);
+      return only?.includes(0) === false ? [] : this.completeAll(this.callTick(0, runningMs), null);
     });
   }
 
-  readonly #tickAgain = (): void => {
-    this.hasMoreDue = true;
-  };
-
-  #begin(state: PartitionState, nowMs: number): void {
+  /** Begins an event or a tick. @returns the scope of a lone stream */
+  begin(state: PartitionState, nowMs: number): OperatorScope {
+    const { scope, inputs } = this;
     this.state = state;
-    this.#nowMs = nowMs;
     this.hasMoreDue = false;
-    this.#clearCounts();
+    scope.state = this.links[0]?.isStateless === true ? NO_STATE : (state.only ?? NO_STATE);
+    scope.partition = state.partition;
+    scope.nowMs = nowMs;
+    scope.checkResult = this.checkResult;
+    // The loop is faster than `fill`, which would leave optimized code for each event.
+    for (let at = 0; at < inputs.length; at += 1) inputs[at] = 0;
+    if (this.#stream !== undefined) this.#stream.counts.length = 0;
+    if (this.#linked !== null) this.#linked.counts.length = 0;
+    return scope;
   }
 
-  /** The loop is faster than `fill`, which would leave optimized code for each event. */
-  #clearCounts(): void {
-    for (let at = 0; at < this.inputs.length; at += 1) this.inputs[at] = 0;
-    this.steps.clearCounts();
+  /** Adds the counts of the last event or tick to those of its batch. */
+  addCountsTo({ inputs, stepCounts }: { readonly inputs: number[]; readonly stepCounts: number[] }): void {
+    if (this.#linked === null) inputs[0] = (inputs[0] ?? 0) + (this.inputs[0] as number);
+    else addCounts(inputs, this.inputs);
+    this.#stream?.counts.addTo(stepCounts);
+    this.#linked?.counts.addTo(stepCounts, this.#stream?.outlines.length);
   }
 
-  /** For a stream, whose outputs all leave. */
-  #completeAll(made: Iterable<OperatorOutput>, cause: CloudEvent | null): readonly CompleteOutput[] {
+  /** For a stream, whose outputs all leave. @param cause  null in a tick */
+  completeAll(made: Iterable<OperatorOutput>, cause: CloudEvent | null): readonly CompleteOutput[] {
     const outputs: CompleteOutput[] = [];
     for (const output of made)
       outputs.push(
@@ -256,14 +254,15 @@ export class OperatorHost {
     link.parts?.see(event);
     this.inputs[at] = (this.inputs[at] ?? 0) + 1;
     const table = link.operator.timed && this.state.tables[at];
-    const beforeMs = table ? newestMsIn(table) : 0;
+    const before = table?.peek(CLOCK_ENTRY);
     let made: Iterable<OperatorOutput>;
     try {
       made = link.operator.apply(event, this.#scopeOf(at));
     } catch (cause) {
       throw errorOf(link, cause);
     }
-    if (table) this.movers.note(table, beforeMs, event, keyOf(event), this.#nowMs);
+    const after = table?.peek(CLOCK_ENTRY);
+    if (table && after !== before) this.movers.note(table, before, after, event, keyOf(event), this.scope.nowMs);
     return Array.isArray(made) ? made : attributedEach(link, made);
   }
 
@@ -275,16 +274,15 @@ export class OperatorHost {
   }
 
   #scopeOf(at: number): OperatorScope {
+    if (this.inner !== undefined) return this.scope;
     const { tables, partition } = this.state;
     const { isStateless, operator } = this.links[at] as OperatorLink;
     const state = isStateless === true ? NO_STATE : tables[at];
     if (state === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
-    const { topic, place, prepared, isTimeUp } = this;
-    const [nowMs, tickAgain] = [this.#nowMs, this.#tickAgain];
+    const { nowMs, tickAgain, topic, place, prepared, isTimeUp } = this.scope;
     // A stream among other operators knows neither the time of its input, nor what becomes of its outputs.
-    const isAlone = operator.steps === this.inner;
-    const [eventMs, checkResult] = [this.inner && this.eventMs, isAlone ? this.checkResult : undefined];
-    return { state, partition, nowMs, tickAgain, topic, place, prepared, eventMs, checkResult, isTimeUp };
+    const checkResult = operator.steps === undefined ? this.checkResult : undefined;
+    return { state, partition, nowMs, tickAgain, topic, place, prepared, checkResult, isTimeUp } as OperatorScope;
   }
 
   /**
@@ -362,7 +360,7 @@ export class OperatorHost {
     if (cause === 'too-early' && table?.limits.storedMs != null) return { operator: name, at, isExpected: true };
     if (advice !== undefined) return { operator: name, at, advice };
     if (cause !== 'late' || isExpected || table === undefined || timed === undefined) return { operator: name, at };
-    return { operator: name, at, lateness: this.movers.latenessOf(event, timed, table, this.#nowMs) };
+    return { operator: name, at, lateness: this.movers.latenessOf(event, timed, table, this.scope.nowMs) };
   }
 
   // Erasing keys
@@ -446,7 +444,7 @@ export function attributed<Result>(link: OperatorLink, call: () => Result): Resu
   }
 }
 
-function errorOf(link: OperatorLink, cause: unknown): unknown {
+export function errorOf(link: OperatorLink, cause: unknown): unknown {
   return cause instanceof OperatorError || cause instanceof InvariantViolation ? cause : new OperatorError(link, cause);
 }
 

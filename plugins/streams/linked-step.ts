@@ -14,7 +14,6 @@ import type { StepCounts } from '../../core/events/operators/step-counts.ts';
 import { OperatorError } from '../../core/hooks/operator-host.ts';
 import { DefinitionStepError } from '../../core/hooks/step-error.ts';
 import { InvariantViolation, invariant } from '../../core/kit/assert.ts';
-import type { AtHand } from './at-hand.ts';
 import type { Node } from './graph.ts';
 import { type Item, isTimeFilled, withId, withOwnValue, withTime } from './item.ts';
 import { KEEPS_KEYS } from './keeping.ts';
@@ -24,6 +23,7 @@ import { letterOf } from './letters.ts';
 import { LACK_ENTRY, lackIn, markedIfLacking, mixesValues, noteLack } from './partial.ts';
 import type { PlacedStep } from './placed-steps.ts';
 import type { Reason, Routes } from './routes.ts';
+import type { Run } from './run.ts';
 import {
   type Drop,
   type LackingWindow,
@@ -68,8 +68,9 @@ export class LinkedStep implements StepNode {
   /** The steps with state before it, and how far it stays behind their earliest result. */
   readonly upstream: { readonly from: LinkedStep; readonly lagMs: number }[] = [];
 
+  /** `Run` sets these two. */
   partition = 0;
-  nowMs = 0;
+  nowMs = Number.NaN;
   watermarkMs = -Infinity;
   earlierMs = -Infinity;
   /** The stream's clock counts the idle time. */
@@ -77,7 +78,7 @@ export class LinkedStep implements StepNode {
   /** Otherwise `Run` sees for itself what is left. */
   isTidying = false;
   readonly tickAgain = (): void => {
-    if (this.isTidying) this.#atHand.scope.tickAgain?.();
+    if (this.isTidying) this.#run.scope.tickAgain?.();
   };
 
   /** From its outlook, as `Run` has last read that. */
@@ -90,9 +91,13 @@ export class LinkedStep implements StepNode {
   given = 0;
   leavesFor: Reason | null = null;
 
-  readonly #atHand: AtHand;
+  readonly #run: Run;
   readonly #counts: StepCounts;
   readonly #canSkipQueue: boolean;
+  /** Whether a late value may have to be a dead letter. */
+  readonly #needsOrder: boolean;
+  /** For `checkResult`. */
+  readonly #place: string;
   readonly #lack: Cell<number> | null;
   /** The input of the value at hand. */
   #side = 0;
@@ -100,16 +105,18 @@ export class LinkedStep implements StepNode {
   /** Whether the step has passed on the row that leaves. */
   #hasPassed = false;
 
-  constructor({ node, step, stateAt, upstream, isOnlyWay }: PlacedStep, state: StepState, atHand: AtHand) {
+  constructor({ node, step, stateAt, upstream, isOnlyWay }: PlacedStep, state: StepState, run: Run) {
     this.node = node;
     this.step = step;
     this.state = state;
     this.hasState = stateAt >= 0;
-    this.isErased = atHand.isErased;
-    this.#atHand = atHand;
-    this.#counts = atHand.counts;
+    this.isErased = run.isErased;
+    this.#run = run;
+    this.#counts = run.parts.counts;
     this.#lack = this.hasState ? state.cell(LACK_ENTRY) : null;
     this.#canSkipQueue = step.pushDue !== undefined && isOnlyWay && upstream.length === 0;
+    this.#needsOrder = node.isKeptLater && node.plan.orderedSides !== undefined;
+    this.#place = `step ${node.name}`;
   }
 
   /** Gives an item to the step. */
@@ -117,8 +124,10 @@ export class LinkedStep implements StepNode {
     const { node } = this;
     if (item.value === null && this.#isDeletion(item, side)) return this.#takeLast(item, 'deleted', side);
     if (item.lent !== undefined) invariant(node.kind === 'keep', 'E549: only keep gets a draft');
-    this.#counts.onIn(node.at);
-    this.enter(side);
+    const counts = this.#counts;
+    counts.log[counts.length++] = 2 * node.at;
+    this.#side = side;
+    if (this.hasState) this.enter(side);
     const { watermarkMs } = this;
     if (this.hasState && item.origin.isPartial && mixesValues(node, side)) noteLack(this.state, item.timeMs);
     if (this.#canSkipQueue && side === 0 && this.leavesFor === null && this.#skipsQueue(item)) return;
@@ -129,7 +138,7 @@ export class LinkedStep implements StepNode {
     } catch (cause) {
       throw errorIn(node.name, cause);
     }
-    if (item.timeMs < watermarkMs && node.isKeptLater) this.#onBehind(item, side);
+    if (this.#needsOrder && item.timeMs < watermarkMs) this.#onBehind(item, side);
   }
 
   /** `mapAsync` gets the results of its calls, so its null is an output, like that of `map`. */
@@ -140,13 +149,11 @@ export class LinkedStep implements StepNode {
 
   /** Sets the step's scope. Earlier steps that still have values may hold its time back. */
   enter(side: number): void {
-    const atHand = this.#atHand;
+    const run = this.#run;
     this.#side = side;
-    this.partition = atHand.scope.partition;
-    this.nowMs = atHand.scope.nowMs;
     if (!this.hasState) return;
-    this.watermarkMs = Math.min(atHand.watermarkMs, this.limitMs);
-    this.earlierMs = Math.min(atHand.watermarkMs, atHand.firstWatermarkMs, this.firstLimitMs);
+    this.watermarkMs = Math.min(run.watermarkMs, this.limitMs);
+    this.earlierMs = Math.min(run.watermarkMs, run.firstWatermarkMs, this.firstLimitMs);
   }
 
   /**
@@ -154,9 +161,8 @@ export class LinkedStep implements StepNode {
    * nothing else is due, and that its event does nothing else in between. @returns false if it has done nothing
    */
   #skipsQueue(item: Item): boolean {
-    const atHand = this.#atHand;
-    if (item.timeMs < atHand.watermarkMs || item.timeMs > atHand.clockMs || atHand.firstDueMs() <= atHand.clockMs)
-      return false;
+    const run = this.#run;
+    if (item.timeMs < run.watermarkMs || item.timeMs > run.clockMs || run.look() <= run.clockMs) return false;
     let result: Result | null;
     try {
       result = this.step.pushDue?.(item, this) ?? null;
@@ -164,7 +170,7 @@ export class LinkedStep implements StepNode {
       throw errorIn(this.node.name, cause);
     }
     if (result === null) return false;
-    atHand.watermarkMs = item.timeMs;
+    run.watermarkMs = item.timeMs;
     this.#runResult(result);
     return true;
   }
@@ -180,9 +186,12 @@ export class LinkedStep implements StepNode {
   /** A function may change its value in place, so each branch gets its own. */
   next(own: Item): void {
     if (this.leavesFor !== null) return this.nextLast(own, this.leavesFor);
-    const { consumers } = this;
-    const item = this.hasState && (this.#mayLack || this.state.round !== undefined) ? this.#marked(own) : own;
-    this.#counts.onOut(this.node.at);
+    const { consumers, state } = this;
+    const counts = this.#counts;
+    const isMarked =
+      this.#lack !== null && (this.#lack.value ?? state.addedAtMs ?? state.outdatedMs ?? state.round) !== undefined;
+    const item = isMarked ? this.#marked(own) : own;
+    counts.log[counts.length++] = 2 * this.node.at + 1;
     for (let at = 0, last = consumers.length - 1; at <= last; at += 1) {
       const { to, side } = consumers[at] as (typeof consumers)[number];
       to.push(at === last || item.lent !== undefined ? item : withOwnValue(item), side);
@@ -254,26 +263,28 @@ export class LinkedStep implements StepNode {
 
   leave(output: OperatorOutput): void {
     this.given += 1;
-    this.#atHand.add(output);
-    if (output.discard === undefined && output.failure === undefined) this.#counts.onOut(this.node.at);
+    this.#run.add(output);
+    const counts = this.#counts;
+    if (output.discard === undefined && output.failure === undefined)
+      counts.log[counts.length++] = 2 * this.node.at + 1;
   }
 
   /** A value whose time was filled in is never late: it gets the step's time (E598). So does a pair that it has completed. */
   refuse(refused: Refused): void {
-    const [atHand, side] = [this.#atHand, this.#side];
+    const [run, side] = [this.#run, this.#side];
     const { item, openMs = -Infinity } = refused;
-    const isFilled = isTimeFilled(item) || (atHand.hasFilledTime && !atHand.isInResult);
+    const isFilled = isTimeFilled(item) || (run.hasFilledTime && !run.isInResult);
     this.given += 1;
     if (isFilled && !refused.isPartly && openMs > item.timeMs) {
       this.enter(side);
       this.step.push(withTime(item, openMs), this, side);
-    } else if (!isFilled || !refused.isPartly) atHand.setAside(this.node, refused, side);
+    } else if (!isFilled || !refused.isPartly) run.setAside(this.node, refused, side);
     this.#hasRefused = true;
   }
 
   /** If the stream has the option `discarded`, this does nothing: the value has counted, so it is not a discard. */
   refusePartly(item: Item): void {
-    if (this.#atHand.discarded === undefined) this.refuse(partlyLate(item));
+    if (this.#run.parts.discarded === undefined) this.refuse(partlyLate(item));
   }
 
   result(result: Result | LazyResult): void {
@@ -285,7 +296,7 @@ export class LinkedStep implements StepNode {
 
   /** If the event or tick is full or out of time, a result joins its step's backlog. So does each later one, to keep their order. */
   #hasBacklog(): boolean {
-    return this.#atHand.takesNoResult() || WAITING.firstMs(this.state) < Infinity;
+    return this.#run.takesNoResult() || WAITING.firstMs(this.state) < Infinity;
   }
 
   // Results
@@ -295,33 +306,33 @@ export class LinkedStep implements StepNode {
    * state. So if a later step throws, the undo takes back only what the result has caused, and the result does not come again.
    */
   #runResult(result: Result | LazyResult): void {
-    const atHand = this.#atHand;
-    const { scope, outputs, isInResult } = atHand;
-    const { length } = outputs;
-    const counted = this.#counts.savepoint();
+    const run = this.#run;
+    const { scope, isInResult } = run;
+    const { length } = run.outputs;
+    const counted = this.#counts.length;
     const savepoint = scope.state.savepoint?.();
-    atHand.isInResult = true;
+    run.isInResult = true;
     try {
       if (result.type === 'lazy') this.#keepLazy(result);
       else {
         this.#releaseCopy(result);
-        atHand.checkChanges();
-        scope.checkResult?.(`step ${this.node.name}`, result.item.key, outputs.slice(length));
+        run.checkChanges();
+        if (run.outputs.length > length) scope.checkResult?.(this.#place, result.item.key, run.outputs.slice(length));
       }
     } catch (error) {
       if (savepoint === undefined || error instanceof InvariantViolation) throw error;
       scope.state.undoTo?.(savepoint);
-      this.#counts.undoTo(counted);
-      outputs.length = length;
+      this.#counts.length = counted;
+      run.outputs.length = length;
       this.#reportFailed(result.type === 'lazy' ? result.build() : result, error);
     }
-    atHand.isInResult = isInResult;
-    atHand.hasResults ||= result.type !== 'lazy';
+    run.isInResult = isInResult;
+    run.hasResults ||= result.type !== 'lazy';
   }
 
   /** Later steps get a copy, so that a dead letter has the result as it was. */
   #releaseCopy(result: Result): void {
-    const { aroundResult } = this.#atHand;
+    const { aroundResult } = this.#run.parts;
     const own = { ...result, item: withOwnValue(result.item) };
     if (aroundResult === undefined) return this.release(own);
     // A retry recognizes the result by this name.
@@ -342,10 +353,12 @@ export class LinkedStep implements StepNode {
 
   /** A lazy result goes only to `keep`, which builds its value later, if at all (E726). No function of the user runs here. */
   #keepLazy(result: LazyResult): void {
-    this.#counts.onOut(this.node.at);
-    for (const { to } of this.consumers) {
+    const counts = this.#counts;
+    counts.log[counts.length++] = 2 * this.node.at + 1;
+    for (let at = 0; at < this.consumers.length; at += 1) {
+      const { to } = this.consumers[at] as LinkedStep['consumers'][number];
       if (to.step.pushLazy === undefined) throw new InvariantViolation('E726: only keep gets a lazy result', {});
-      this.#counts.onIn(to.node.at);
+      counts.log[counts.length++] = 2 * to.node.at;
       to.enter(0);
       try {
         to.step.pushLazy(result, to);
@@ -363,8 +376,8 @@ export class LinkedStep implements StepNode {
     const { node } = this;
     // It cannot wait if a later step changes the key: other values with the new key would overtake it.
     if (!node.isRekeyedLater && result.waitAlone?.(error) === true) return;
-    if (result.failed !== undefined) return void this.#atHand.outputs.push(result.failed(error));
-    const event = letterOf(result, `${this.#atHand.pipeline}/${node.name}`);
-    this.#atHand.outputs.push({ event, topic: null, failure: { error } });
+    if (result.failed !== undefined) return void this.#run.outputs.push(result.failed(error));
+    const event = letterOf(result, `${this.#run.parts.pipeline}/${node.name}`);
+    this.#run.outputs.push({ event, topic: null, failure: { error } });
   }
 }

@@ -40,16 +40,24 @@ export class ReadNotes {
     this.#reached = new Map(graph.inputs.map((topic) => [topic, reachedFrom(graph, topic)]));
   }
 
-  /** Call it before an event moves the clock, which would otherwise look like that of a state without a record. */
+  /** For a table without a record. Call it before an event moves the clock, which would otherwise look like that of an older state. */
   begin({ state }: OperatorScope): void {
-    if (state.get(READ_ENTRY) === undefined)
-      state.put(READ_ENTRY, readRecordIn(undefined, newestMsIn(state as StateTable)));
+    state.put(READ_ENTRY, readRecordIn(undefined, newestMsIn(state as StateTable)));
   }
 
-  /** For a value that all steps get. */
-  note(topic: string, timeMs: number, scope: OperatorScope): void {
-    const record = scope.state.get(READ_ENTRY) as ReadRecord;
-    if (this.#isInLastSpan(record, topic, timeMs, scope)) return;
+  /** For a value that all steps get. @param record  the table's */
+  note(record: ReadRecord, topic: string, timeMs: number, scope: OperatorScope): void {
+    const { place } = scope;
+    const last = place && this.#lastSpans[place.partition];
+    if (last?.record !== record || last.topic !== topic || scope.topic !== topic)
+      return this.#add(record, topic, timeMs, scope);
+    const { span } = last;
+    const isInSpan =
+      last.topicId === place?.topicId && timeMs >= span[0] && timeMs <= span[1] && (place?.offset ?? -1) >= span[2];
+    if (!isInSpan) this.#add(record, topic, timeMs, scope);
+  }
+
+  #add(record: ReadRecord, topic: string, timeMs: number, scope: OperatorScope): void {
     const place = placeOf(topic, scope);
     const source = sourceIn(record, place);
     const span = source && spanAt(source, timeMs);
@@ -79,18 +87,6 @@ export class ReadNotes {
     };
     for (const [topic, steps] of this.#reached)
       state.put(READ_ENTRY, withEvent(state.get(READ_ENTRY) as ReadRecord, { ...edit, topic, steps }));
-  }
-
-  #isInLastSpan(
-    record: ReadRecord,
-    topic: string,
-    timeMs: number,
-    { place, topic: delivered }: OperatorScope,
-  ): boolean {
-    const last = place && this.#lastSpans[place.partition];
-    if (place === undefined || last?.record !== record || last.topic !== topic || delivered !== topic) return false;
-    const { span } = last;
-    return last.topicId === place.topicId && timeMs >= span[0] && timeMs <= span[1] && place.offset >= span[2];
   }
 
   #completeOffsetOf({ topic, steps }: ReadSource): number {

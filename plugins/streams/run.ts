@@ -1,5 +1,5 @@
 /**
- * The linked steps of one partition, and the event or tick that runs through them.
+ * The linked steps of one partition, and the event or tick that runs through them: its time, its outputs, and their bounds.
  *
  * The time follows the values. A step has the lower of the stream's time and the earliest time that a step before it may still emit. What
  * is due goes in pieces, from the last step to the first, so no step gets more while it has a backlog of its own.
@@ -8,14 +8,39 @@
  * rest to the next one.
  */
 
-import type { OperatorScope } from 'threadkeeper/plugin';
+import type { OperatorOutput, OperatorScope, StepContext } from 'threadkeeper/plugin';
+import { originalOf } from '../../core/compat/merged-copies.ts';
+import type { StepCounts } from '../../core/events/operators/step-counts.ts';
 import { DUE_MAX } from '../../core/events/operators/time-index.ts';
-import { AtHand, type StreamParts } from './at-hand.ts';
+import type { Cause } from '../../core/events/records/cause.ts';
+import type { Discarded } from '../../core/hooks/keyed-operators.ts';
+import type { Node } from './graph.ts';
+import { eventOf } from './item.ts';
+import { shown } from './leaving.ts';
 import { errorIn, LinkedStep } from './linked-step.ts';
-import type { StepState } from './step.ts';
+import type { PlacedStep } from './placed-steps.ts';
+import { type Refusal, withLetters } from './refusals.ts';
+import type { Refused, StepNode, StepState } from './step.ts';
+
+/** The most outputs that fit into a transaction, and the most changes of the state. */
+const CHANGES_MAX = 4000;
+/** Once its outputs and changes add up to this, an event or tick takes no more results. */
+const CHANGES_ENOUGH = 1000;
+
+/** What all partitions of a stream share. */
+export interface StreamParts {
+  readonly pipeline: string;
+  readonly discarded: Discarded;
+  readonly steps: readonly PlacedStep[];
+  readonly counts: StepCounts;
+  readonly aroundResult: StepContext['aroundResult'];
+  readonly isErasedKey?: StepContext['isErasedKey'];
+}
 
 export class Run {
-  readonly atHand: AtHand;
+  readonly parts: StreamParts;
+  /** See `StepNode`. */
+  readonly isErased: StepNode['isErased'];
   /** The latest time for which `advance` has done something. */
   reachedMs = -Infinity;
   /** By their positions in the graph. */
@@ -26,10 +51,30 @@ export class Run {
   /** Those whose time an earlier step may hold back. */
   readonly #held: readonly LinkedStep[];
 
+  // Of the event or tick at hand
+  scope!: OperatorScope;
+  outputs: OperatorOutput[] = [];
+  /** The stream's time as the steps have it: now, and before this event or tick. */
+  watermarkMs = -Infinity;
+  firstWatermarkMs = -Infinity;
+  /** The stream's time once the event has moved the clock. The steps follow it in `advance`. */
+  clockMs = -Infinity;
+  /** Whether the time of the value that `from` has read last was filled in. */
+  hasFilledTime = false;
+  /** Whether the value on its way has come from the state. */
+  isInResult = false;
+  /** Whether a result may have taken time. */
+  hasResults = false;
+  /** The discards among the outputs that become dead letters. Null if there are none. */
+  refusals: Map<OperatorOutput, Refusal> | null = null;
+  #changedBefore = 0;
+
   /** @param states  of the steps that have one @param table  for the others */
   constructor(parts: StreamParts, states: readonly StepState[], table: StepState) {
-    this.atHand = new AtHand(parts, () => this.look());
-    this.steps = parts.steps.map((placed) => new LinkedStep(placed, states[placed.stateAt] ?? table, this.atHand));
+    const { isErasedKey } = parts;
+    this.parts = parts;
+    this.isErased = isErasedKey && ((key, { timeMs }) => isErasedKey(key, { timeMs, place: this.#storedPlace() }));
+    this.steps = parts.steps.map((placed) => new LinkedStep(placed, states[placed.stateAt] ?? table, this));
     this.stateful = this.steps.filter(({ hasState }) => hasState);
     for (const { node, upstream } of parts.steps) {
       const own = this.stepAt(node.at);
@@ -46,17 +91,87 @@ export class Run {
 
   /** @param watermarkMs  the stream's time so far */
   begin(scope: OperatorScope, watermarkMs: number): void {
-    this.atHand.begin(scope, watermarkMs);
+    const { steps } = this;
+    const { partition, nowMs } = scope;
+    this.scope = scope;
+    this.outputs = [];
+    this.watermarkMs = watermarkMs;
+    this.firstWatermarkMs = watermarkMs;
+    this.clockMs = -Infinity;
+    this.hasFilledTime = false;
+    this.isInResult = false;
+    this.hasResults = false;
+    this.refusals = null;
+    this.#changedBefore = scope.state.changedKeys ?? 0;
+    if (steps[0]?.nowMs !== nowMs || steps[0].partition !== partition)
+      for (const linked of steps) {
+        linked.partition = partition;
+        linked.nowMs = nowMs;
+      }
     if (this.#held.length > 0) this.#beginLimits();
+  }
+
+  /** Its outputs. @param input  its event, or null for a tick */
+  end(input: Cause | null): readonly OperatorOutput[] {
+    if (this.refusals === null) return this.outputs;
+    const event = input && (originalOf(input.event)?.event ?? input.event);
+    return withLetters(this.outputs, this.refusals, { pipeline: this.parts.pipeline, input: event });
+  }
+
+  // Outputs
+
+  /** The output leaves the steps: an event for a topic, a kept value, a discard or a failure. */
+  add(output: OperatorOutput): void {
+    const { length } = this.outputs;
+    if (length >= CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
+    // Most events have one output, and an array that grows takes room for many.
+    if (length === 0) this.outputs = [output];
+    else this.outputs.push(output);
+  }
+
+  setAside(node: Node, { item, discard, discarded, isPartly }: Refused, side: number): void {
+    const isOfResult = this.isInResult;
+    const ofStep = { ...discard, step: node.at, isOfResult, detail: `step ${node.name}: ${discard.detail}` };
+    const output = { event: eventOf(shown(item)), topic: discarded ?? null, discard: ofStep };
+    this.add(output);
+    if (discarded !== undefined) return;
+    this.refusals ??= new Map();
+    this.refusals.set(output, { node, side, item, isOfResult, isPartly });
+  }
+
+  /** Undefined unless the value on its way is that of an event in a topic. */
+  #storedPlace(): OperatorScope['place'] {
+    const { place } = this.scope;
+    return this.isInResult || place === undefined || place.offset < 0 ? undefined : place;
+  }
+
+  // Bounds
+
+  /** Whether a result that can wait has to. */
+  takesNoResult(): boolean {
+    // Time counts only for due results of the one step with state. Otherwise the order of outputs would depend on speed.
+    return this.#isFull() || (this.isInResult && this.stateful.length === 1 && this.#isTimeUp());
+  }
+
+  /** @throws RangeError if no transaction could take them */
+  checkChanges(): void {
+    if ((this.scope.state.changedKeys ?? 0) - this.#changedBefore > CHANGES_MAX)
+      throw new RangeError(`more than ${CHANGES_MAX} changes of the state at once`);
+  }
+
+  #isFull(): boolean {
+    return this.outputs.length + (this.scope.state.changedKeys ?? 0) - this.#changedBefore >= CHANGES_ENOUGH;
+  }
+
+  #isTimeUp(): boolean {
+    return this.hasResults && this.scope.isTimeUp?.() === true;
   }
 
   // Time
 
   /** The clock goes back only if it was wrong. The steps then restart too, or they would treat all further values as late. */
-  onClockMoved(watermarkMs: number): void {
-    this.atHand.clockMs = watermarkMs;
-    if (this.atHand.watermarkMs <= watermarkMs) return;
-    this.atHand.watermarkMs = watermarkMs;
+  restart(watermarkMs: number): void {
+    this.watermarkMs = watermarkMs;
     for (const { step, state } of this.stateful) step.onRestart?.(state);
     this.#beginLimits();
   }
@@ -64,7 +179,8 @@ export class Run {
   /** Reads the outlook of each step whose state has changed. @returns no step has work before this time */
   look(): number {
     let firstMs = Infinity;
-    for (const linked of this.#timed) {
+    for (let at = 0; at < this.#timed.length; at += 1) {
+      const linked = this.#timed[at] as LinkedStep;
       const { step, state } = linked;
       const { known, counters } = state;
       if (known.version !== (known.outlook?.isByNames === true ? counters.headChanges : counters.changes)) {
@@ -80,9 +196,13 @@ export class Run {
 
   /** As of the last `look`. They stay while a value or a piece of results is on its way. */
   setLimits(): void {
-    for (const linked of this.#held) {
+    for (let at = 0; at < this.#held.length; at += 1) {
+      const linked = this.#held[at] as LinkedStep;
       linked.limitMs = Infinity;
-      for (const { from, lagMs } of linked.upstream) linked.limitMs = Math.min(linked.limitMs, from.pendingMs - lagMs);
+      for (let index = 0; index < linked.upstream.length; index += 1) {
+        const { from, lagMs } = linked.upstream[index] as LinkedStep['upstream'][number];
+        linked.limitMs = Math.min(linked.limitMs, from.pendingMs - lagMs);
+      }
     }
   }
 
@@ -96,14 +216,14 @@ export class Run {
   advance(watermarkMs: number): boolean {
     this.reachedMs = -Infinity;
     // The event may have closed windows already. As many again would not fit, and would be stored in the backlog.
-    for (let taken = this.atHand.outputs.length; this.look() <= watermarkMs;) {
+    for (let taken = this.outputs.length; this.look() <= watermarkMs;) {
       const linked = this.#lastDue(watermarkMs);
       if (linked === null) break;
-      if (taken >= DUE_MAX || this.atHand.isFull() || this.atHand.isTimeUp()) return true;
+      if (taken >= DUE_MAX || this.#isFull() || this.#isTimeUp()) return true;
       const { dueMs, given } = linked;
       this.reachedMs = Math.max(this.reachedMs, dueMs);
       // Idle time counts only as far as it has closed something, so that it makes no other value late.
-      this.atHand.watermarkMs = Math.max(this.atHand.watermarkMs, dueMs);
+      this.watermarkMs = Math.max(this.watermarkMs, dueMs);
       linked.enter(0);
       linked.watermarkMs = dueMs;
       linked.earlierMs = dueMs;
@@ -124,7 +244,7 @@ export class Run {
   }
 
   #takeDue(linked: LinkedStep): void {
-    this.atHand.isInResult = true;
+    this.isInResult = true;
     try {
       linked.step.takeDue?.(linked);
     } catch (cause) {

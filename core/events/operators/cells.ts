@@ -62,7 +62,11 @@ export class Cell<Value = unknown> {
     // A hot cell changes many times in a batch, and only the first time concerns the table.
     if (value === undefined || this.value === undefined || this.changedIn !== table.batch)
       return table.change(this, value);
-    table.journal.push(this, this.value, this.changedIn);
+    const { journal, journalEnd } = table;
+    journal[journalEnd] = this;
+    journal[journalEnd + 1] = this.value;
+    journal[journalEnd + 2] = this.changedIn;
+    table.journalEnd = journalEnd + 3;
     part.changes += 1;
     this.value = value;
     this.isUnmeasured = true;
@@ -103,6 +107,7 @@ export class TablePart {
 export interface CellTable extends Pick<StateStore, 'range'> {
   readonly batch: number;
   readonly journal: unknown[];
+  journalEnd: number;
   family<Kind extends Family>(prefix: string, create: (place: FamilyPlace) => Kind): Kind;
   change(cell: Cell, value: unknown): void;
   named(name: string): Cell | undefined;

@@ -33,6 +33,8 @@ export class PartitionState {
   readonly partition: number;
   /** Indexed by the operator's position in the pipeline. */
   readonly tables: readonly StateTable[];
+  /** Set if there is just one, as for a stream. Each event then asks that instead. */
+  readonly only: StateTable | null;
   readonly doubts = new Doubts();
   readonly #operators: readonly string[];
 
@@ -41,6 +43,7 @@ export class PartitionState {
     this.partition = partition;
     this.#operators = operators;
     this.tables = operators.map((operator) => new StateTable(optionsOf?.(operator), this.doubts));
+    this.only = this.tables.length === 1 ? (this.tables[0] as StateTable) : null;
   }
 
   /** See `StateTable.failure`. */
@@ -74,8 +77,7 @@ export class PartitionState {
 
   /** Like `savepoint`, but for `undoTo`. Each event takes them, and a stream has one table, so that makes no object. */
   savepoints(): Savepoints {
-    const { tables } = this;
-    return tables.length === 1 ? (tables[0] as StateTable).savepoint() : tables.map((table) => table.savepoint());
+    return this.only?.savepoint() ?? this.tables.map((table) => table.savepoint());
   }
 
   undoTo(savepoints: Savepoints): void {

@@ -2,15 +2,13 @@
 
 import { loggedNames } from './state-log.ts';
 import type { StateTable } from './state-table.ts';
-import type { InnerSteps, StepCounts, StepOutline } from './step-counts.ts';
+import type { InnerSteps, StepOutline } from './step-counts.ts';
 import type { StateSize } from './stream-status.ts';
 
 interface Operators {
   readonly links: readonly { readonly name: string; readonly isStateless?: boolean }[];
   /** Their indexes, in the order in which an event passes them. */
   readonly order: readonly number[];
-  /** By the places in that order. */
-  readonly counts: StepCounts;
 }
 
 export interface ShownStep {
@@ -24,9 +22,7 @@ export class ShownSteps {
   readonly counted: readonly StepOutline[];
   readonly shown: readonly ShownStep[];
   readonly #stream: InnerSteps | undefined;
-  readonly #operators: Operators | null;
   readonly #names: readonly string[];
-  readonly #streamSteps: number;
 
   /** @param stream  its table is the first one */
   constructor(stream: InnerSteps | undefined, operators: Operators | null) {
@@ -49,9 +45,7 @@ export class ShownSteps {
       return { outline, sizeIn: (tables) => sizeOf(tables[at] as StateTable) };
     });
     this.#stream = stream;
-    this.#operators = operators;
     this.#names = names;
-    this.#streamSteps = ofStream.length;
     this.counted = [...ofStream, ...ofOperators].map(({ outline }) => outline);
     const inner = ofStream.filter(({ outline: { kind } }) => kind !== 'from' && kind !== 'to');
     this.shown =
@@ -68,17 +62,6 @@ export class ShownSteps {
   /** @param step  for a stream: the position of its step */
   nameOf({ at, step = 0 }: { readonly at: number; readonly step?: number | undefined }): string {
     return (this.isOfStream(at) ? this.counted[step]?.name : this.#names[at]) ?? '';
-  }
-
-  clearCounts(): void {
-    this.#stream?.counts.clear();
-    this.#operators?.counts.clear();
-  }
-
-  /** Those of the last event or tick. */
-  addCountsTo(batch: number[]): void {
-    this.#stream?.counts.addTo(batch);
-    this.#operators?.counts.addTo(batch, this.#streamSteps);
   }
 }
 

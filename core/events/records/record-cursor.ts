@@ -9,7 +9,7 @@ import { eventIn, jsonValueIn, patternOf, type RecordOrigin } from './event-read
 import type { HeaderPattern } from './header-pattern.ts';
 import { RANGE_KEYS } from './known-keys.ts';
 import type { RangeCursor } from './range-cursor.ts';
-import type { RecordView } from './record-view.ts';
+import { type BatchBody, type RecordView, recordAt } from './record-view.ts';
 
 /** Where a record is stored. */
 export interface StoredPlace extends RecordOrigin {
@@ -36,36 +36,35 @@ export abstract class RecordCursor implements RangeCursor {
   topicId: string | undefined = undefined;
   partition = 0;
   offset = -1;
+  /** The subclass moves it, and then calls `read`. */
+  protected readonly record: RecordView;
+
+  constructor(record: RecordView) {
+    this.record = record;
+  }
 
   abstract next(): boolean;
   abstract delivery(): Delivery;
 
-  protected moveTo(record: RecordView, place: StoredPlace): void {
-    const { bytes, known } = record.body;
-    const pattern = patternOf(record);
-    const isTimeFilled = pattern?.hasMatchedFilledTime(known.words) === true;
-    this.moveToMatched(record, place, { pattern, isTimeFilled }, pattern?.matchedTimeMs(bytes) ?? Number.NaN);
-  }
-
-  /** For a record whose headers are compared already. @param timeMs  NaN if they have no valid time */
-  protected moveToMatched(
-    record: RecordView,
-    place: StoredPlace,
-    { pattern, isTimeFilled }: MatchedHeaders,
-    timeMs: number,
-  ): void {
+  /** @param matched  null unless its headers are compared already @param matchedMs  their time, or NaN if they have no valid one */
+  protected read(place: StoredPlace, matched: MatchedHeaders | null, matchedMs: number): void {
+    const { record } = this;
+    const { body, keyEnd, keySize } = record;
     this.writtenMs = record.timeMs;
     this.topic = place.topic;
     this.topicId = place.topicId;
     this.partition = place.partition;
     this.offset = record.offset;
     this.isPlain = false;
-    if (pattern === null || !pattern.isPlain || Number.isNaN(timeMs)) return;
-    const cause = new RecordCause(record, place, pattern, isTimeFilled);
+    const pattern = matched === null ? patternOf(record) : matched.pattern;
+    if (pattern === null || !pattern.isPlain) return;
+    const timeMs = matched === null ? pattern.matchedTimeMs(body.bytes) : matchedMs;
+    if (Number.isNaN(timeMs)) return;
+    const isFilled = matched?.isTimeFilled ?? (pattern.hasFilledTime && pattern.hasMatchedFilledTime(body.known.words));
+    const cause = new RecordCause(record, place, pattern, isFilled);
     // If a step has needed the last event, one will probably need this one too. A copy of its data costs less than a second parse.
     this.value = (this.cause?.isEventUsed ? cause.copyOfData() : undefined) ?? jsonValueIn(record);
     if (this.value === undefined) return;
-    const { body, keyEnd, keySize } = record;
     this.timeMs = timeMs;
     this.key = keySize < 0 ? '' : RANGE_KEYS.at(body.bytes, keyEnd - keySize, keyEnd);
     this.cause = cause;
@@ -73,57 +72,69 @@ export abstract class RecordCursor implements RangeCursor {
   }
 }
 
+/** Its members are declared, so that each is written once. */
 class RecordCause implements Cause {
-  readonly isTimeFilled: boolean;
-  readonly isPartial = false;
-  isEventUsed = false;
-  readonly #record: RecordView;
-  readonly #place: RecordOrigin;
-  readonly #pattern: HeaderPattern;
-  #id: string | undefined;
-  #event: CloudEvent | undefined;
-  #attributes: CloudEvent | undefined;
+  declare readonly isTimeFilled: boolean;
+  declare readonly isPartial: boolean;
+  declare isEventUsed: boolean;
+  // As in its `RecordView`.
+  declare readonly body: BatchBody;
+  declare readonly begin: number;
+  declare readonly valueEnd: number;
+  declare private readonly place: RecordOrigin;
+  declare private readonly pattern: HeaderPattern;
+  declare private builtId: string | undefined;
+  declare private builtEvent: CloudEvent | undefined;
+  declare private builtAttributes: CloudEvent | undefined;
 
   constructor(record: RecordView, place: RecordOrigin, pattern: HeaderPattern, isTimeFilled: boolean) {
     this.isTimeFilled = isTimeFilled;
-    this.#record = record;
-    this.#place = place;
-    this.#pattern = pattern;
+    this.isPartial = false;
+    this.isEventUsed = false;
+    this.body = record.body;
+    this.begin = record.begin;
+    this.valueEnd = record.valueEnd;
+    this.place = place;
+    this.pattern = pattern;
+    this.builtId = undefined;
+    this.builtEvent = undefined;
+    this.builtAttributes = undefined;
   }
 
   get id(): string {
-    this.#id ??= this.#pattern.textOf('id', this.#record);
-    return this.#id;
+    this.builtId ??= this.builtAttributes?.id ?? this.pattern.textOf('id', this);
+    return this.builtId;
   }
 
   get source(): string {
-    return this.#pattern.source;
+    return this.pattern.source;
   }
 
   get time(): string {
-    return this.#pattern.textOf('time', this.#record);
+    return this.builtAttributes?.time ?? this.pattern.textOf('time', this);
   }
 
   get event(): CloudEvent {
     this.isEventUsed = true;
-    this.#event ??= eventIn(this.#record, this.#place, RANGE_KEYS);
-    return this.#event;
+    this.builtEvent ??= eventIn(recordAt(this.body, this.begin), this.place, RANGE_KEYS);
+    return this.builtEvent;
   }
 
   get attributes(): CloudEvent {
-    if (this.#attributes === undefined) {
+    if (this.builtAttributes === undefined) {
+      const record = recordAt(this.body, this.begin);
       // The pattern knows only the record that has matched last.
-      const read = this.#pattern.matches(this.#record) ? this.#pattern.read(this.#record, RANGE_KEYS) : null;
-      this.#attributes = (read as CloudEvent | null) ?? this.event;
+      const read = this.pattern.matches(record) ? this.pattern.read(record, RANGE_KEYS) : null;
+      this.builtAttributes = (read as CloudEvent | null) ?? this.event;
     }
-    return this.#attributes;
+    return this.builtAttributes;
   }
 
   /** Builds its event. Undefined unless that is written as the same record again, and has JSON that can be copied. */
   copyOfData(): unknown {
-    const event = eventIn(this.#record, this.#place, RANGE_KEYS);
+    const event = eventIn(recordAt(this.body, this.begin), this.place, RANGE_KEYS);
     const { data } = event;
-    this.#event = event;
+    this.builtEvent = event;
     if (RECORD in event) return undefined;
     return typeof data === 'object' && data !== null ? (copyJson(data) ?? undefined) : data;
   }

@@ -5,36 +5,61 @@
  */
 
 import { type CloudEvent, keyOf } from '../envelope/envelope.ts';
-import { eventTimeMs, newestMsIn } from '../operators/event-clock.ts';
+import { eventTimeMs, newestMsOf } from '../operators/event-clock.ts';
 import type { StateTable } from '../operators/state-table.ts';
 import type { TimedOperator } from '../operators/timed-operator.ts';
 import type { Lateness, NamedEvent } from './late-events.ts';
 
-export class TimeMovers {
-  #movers = new WeakMap<StateTable, { mover: NamedEvent }>();
+/** Most movers are replaced at once, so this object serves all of one clock. */
+class Mover {
+  /** A record's cause has yet to read its id. */
+  event: Pick<CloudEvent, 'id'> = { id: '' };
+  key: string | null = null;
+  timeMs = Number.NaN;
+  arrivedMs = Number.NaN;
 
-  /** Call it after an operator has got the event. @param beforeMs  the clock's newest time before that */
-  note(table: StateTable, beforeMs: number, event: Pick<CloudEvent, 'id'>, key: string | null, nowMs: number): void {
-    const timeMs = newestMsIn(table);
-    if (timeMs === beforeMs) return;
-    const mover = { id: event.id, key, timeMs, arrivedMs: table.limits.storedMs ?? nowMs };
-    const known = this.#movers.get(table);
-    if (known === undefined) this.#movers.set(table, { mover });
-    else known.mover = mover;
+  named(): NamedEvent {
+    const { event, key, timeMs, arrivedMs } = this;
+    return { id: event.id, key, timeMs, arrivedMs };
+  }
+}
+
+export class TimeMovers {
+  #movers = new WeakMap<StateTable, Mover>();
+  /** The only one that may have a whole event. */
+  #last: Mover | null = null;
+
+  /** Call it if an event has changed a clock's entry. @param before  the entry that it had */
+  note(table: StateTable, before: unknown, after: unknown, event: Mover['event'], key: string | null, nowMs: number) {
+    const timeMs = newestMsOf(after);
+    if (timeMs === newestMsOf(before)) return;
+    const mover = this.#movers.get(table) ?? this.#movers.getOrInsert(table, new Mover());
+    if (mover !== this.#last) this.releaseEvent();
+    this.#last = mover;
+    mover.event = event;
+    mover.key = key;
+    mover.timeMs = timeMs;
+    mover.arrivedMs = table.limits.storedMs ?? nowMs;
+  }
+
+  /** Call it at the end of a batch. A record's cause would keep its whole fetch in memory. */
+  releaseEvent(): void {
+    if (this.#last !== null) this.#last.event = { id: this.#last.event.id };
+    this.#last = null;
   }
 
   latenessOf(event: CloudEvent, timed: TimedOperator, table: StateTable, nowMs: number): Lateness | undefined {
     const outlook = timed.outlook(table);
     if (outlook === null) return undefined;
     const { newestMs, outOfOrderMs, idleMs, freeMs: watermarkMs } = outlook;
-    const { mover = null } = this.#movers.get(table) ?? {};
+    const mover = this.#movers.get(table);
     const arrivedMs = table.limits.storedMs ?? nowMs;
     const late = { id: event.id, key: keyOf(event), timeMs: eventTimeMs(event, nowMs), arrivedMs };
     const isAdvanced = table.limits.advancedMs > late.timeMs;
     // The event that it knows may have been undone.
     return {
       late,
-      mover: mover?.timeMs === newestMs ? mover : null,
+      mover: mover?.timeMs === newestMs ? mover.named() : null,
       newestMs,
       watermarkMs,
       outOfOrderMs,
@@ -46,5 +71,6 @@ export class TimeMovers {
   /** For an erase. */
   forgetKeys(): void {
     this.#movers = new WeakMap();
+    this.#last = null;
   }
 }

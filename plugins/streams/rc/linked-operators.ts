@@ -48,11 +48,11 @@ export class LinkedOperators implements OperatorSteps, OperatorRun {
   }
 
   get outputs(): CompleteOutput[] {
-    return this.#run.atHand.outputs as CompleteOutput[];
+    return this.#run.outputs as CompleteOutput[];
   }
 
   get isInResult(): boolean {
-    return this.#run.atHand.isInResult;
+    return this.#run.isInResult;
   }
 
   countOut(place: number): void {

@@ -22,16 +22,15 @@ export class MixedOrder {
     this.#announce = context.followNotices?.(this);
   }
 
-  /** For a value that is older than an earlier one of its key. */
-  onOlderValue(): void {
+  /** For a value that is older than an earlier one of its key. @param nowMs  of its event */
+  onOlderValue(nowMs: number): void {
+    if (Math.abs(nowMs - this.#lookedMs) < LOOK_EVERY_MS) return;
+    this.#lookedMs = nowMs;
     const { mixedBy, clock } = this.#context;
-    const atMs = clock.elapsedMs();
-    if (atMs - this.#lookedMs < LOOK_EVERY_MS) return;
-    this.#lookedMs = atMs;
     const writer = mixedBy?.() ?? null;
     if (writer === null) return;
     const isFirst = this.#seen === null;
-    this.#seen = { writer, atMs };
+    this.#seen = { writer, atMs: clock.elapsedMs() };
     if (isFirst) this.#announce?.();
   }
 

@@ -7,6 +7,7 @@
  */
 
 import { fields, partitionCheck } from 'threadkeeper/plugin';
+import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { asResultOf } from '../item.ts';
 import { Seed } from '../seed.ts';
 import { NAME_OPTION, type StepKind, userFunction, validated } from '../step.ts';
@@ -33,22 +34,18 @@ export const scan = {
         return {
           ...totals.members('total'),
           push(item, node) {
-            const { state, partition } = node;
+            const { state } = node;
             const { key, timeMs } = item;
-            checkPartition(key, partition);
             const cell = totals.cellOf(state, key);
-            const before = totals.valueIn(cell, timeMs);
+            if (cell?.changedIn !== state.table.batch) checkPartition(key, node.partition);
+            const before = seed.orStored(totals.valueIn(cell, timeMs));
+            const isObject = typeof before === 'object';
             // Null unless the total is a draft. Without a key it never is: `keep` would discard it, and a discard needs its own copy.
-            const drafted = isOnlyKept && key !== '' ? addToDraft(add, seed.orStored(before), item, state) : null;
-            const total = drafted === null ? add(seed.totalAfter(before), item.value, item) : drafted.total;
-            const newestMs = totals.write(
-              state,
-              key,
-              cell,
-              drafted === null ? storable(total, 'the total') : total,
-              timeMs,
-            );
-            if (newestMs > timeMs) order.onOlderValue();
+            const drafted = isObject && isOnlyKept && key !== '' ? addToDraft(add, before, item, state) : null;
+            const total = drafted === null ? add(isObject ? copyOf(before) : before, item.value, item) : drafted.total;
+            const stored = drafted === null ? storable(total, 'the total') : total;
+            const newestMs = totals.write(state, key, cell, stored, timeMs);
+            if (newestMs > timeMs) order.onOlderValue(node.nowMs);
             node.next(asResultOf(item, total, newestMs, drafted?.lent ?? undefined));
           },
         };

@@ -12,7 +12,7 @@ import { KnownHeaders } from '../../../core/events/records/known-headers.ts';
 import { RANGE_KEYS } from '../../../core/events/records/known-keys.ts';
 import type { RangeCursor } from '../../../core/events/records/range-cursor.ts';
 import { type MatchedHeaders, RecordCursor, type StoredPlace } from '../../../core/events/records/record-cursor.ts';
-import { type BatchBody, RecordView, recordAt } from '../../../core/events/records/record-view.ts';
+import { type BatchBody, recordAt } from '../../../core/events/records/record-view.ts';
 import { RANGE_BYTES_MAX } from '../../../core/events/records/stored-range.ts';
 import { UnreadRecord } from '../../../core/events/records/unread-record.ts';
 import type { MergedEvent } from '../feeders/taken-batch.ts';
@@ -172,7 +172,8 @@ class OrderedCursor extends RecordCursor {
   #at = -1;
 
   constructor(range: OrderedRange) {
-    super();
+    const { kinds, begins } = range.records;
+    super(recordAt((kinds[0] as RecordKind).body, begins[0] as number));
     this.#range = range;
   }
 
@@ -182,10 +183,9 @@ class OrderedCursor extends RecordCursor {
     if (at === kinds.length) return false;
     const kind = kinds[at] as RecordKind;
     this.#at = at;
-    kind.reader.at = begins[at] as number;
-    const record = new RecordView(kind.body, kind.reader);
-    if (timesMs.length === 0) this.moveTo(record, kind);
-    else this.moveToMatched(record, kind, kind, timesMs[at] as number);
+    this.record.moveTo(kind.body, begins[at] as number);
+    if (timesMs.length === 0) this.read(kind, null, Number.NaN);
+    else this.read(kind, kind, timesMs[at] as number);
     return true;
   }
 

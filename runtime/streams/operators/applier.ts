@@ -13,11 +13,13 @@
  * An undo is then *inexact*. If the batch has applied earlier events, batch-run.ts undoes all of it.
  *
  * The savepoint covers a throw, and also what is decided after the call, such as a lack of room.
+ *
+ * A call cannot yield to the host (E642). So once its results have taken a whole turn, it is *cut*: it leaves the rest in the state, as it
+ * does when a transaction is full. Ticks then finish those before anything else runs, which keeps their order.
  */
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { keyOf } from '../../../core/events/envelope/envelope.ts';
-import { addCounts } from '../../../core/events/operators/discard-rate.ts';
 import { KeptBatch } from '../../../core/events/operators/kept-batch.ts';
 import type { PartitionState, Savepoints } from '../../../core/events/operators/partition-state.ts';
 import { StateFullError } from '../../../core/events/operators/state-table.ts';
@@ -29,16 +31,16 @@ import { placeOf } from '../../../core/events/results/set-aside.ts';
 import type { KeptValue } from '../../../core/events/state/kept-values.ts';
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import { type CompleteOutput, OperatorError, type PlacedDiscard } from '../../../core/hooks/operator-host.ts';
+import { TURN_MS, takeTurn } from '../../kit/take-turn.ts';
 import { type BatchOutput, sizeOf } from './batch-output.ts';
 import type { StepParts } from './step-parts.ts';
 
 const NO_OUTPUTS: readonly CompleteOutput[] = [];
+/** The ticks after a cut may add about as much to their transaction as the whole call could have. */
+const EXTRA_ROOM = 1000;
 const NOT_KEPT = { reason: 'dead-letter', message: 'its value cannot be kept' } as const;
 
 export interface ApplyOptions {
-  /** The timestamp of the input's record. */
-  readonly timeMs?: number | undefined;
-  readonly topicId?: string | undefined;
   /** The input's reply id, if it is a request. */
   readonly replyId?: string | undefined;
   /** Absent for a tick. */
@@ -68,37 +70,102 @@ export function hasThrown(applied: Applied): applied is { readonly error: unknow
 export type Act = () => readonly CompleteOutput[];
 
 export class Applier {
+  /** Whether the last call has left results, only because its time was up. */
+  isCut = false;
   readonly #parts: StepParts;
   readonly #isDefinition: boolean;
+  /** What `begin` has found. */
+  #isHeld = false;
+  #hasTimeline = false;
+  #mayCut = false;
+  /** When the call at hand has first asked for its time. */
+  #sinceMs: number | null = null;
 
   constructor(parts: StepParts) {
     this.#parts = parts;
     this.#isDefinition = parts.chain.inner !== undefined;
   }
 
+  /** Call it before the events of one input, and again after each wait. It looks at all that cannot change in between. */
+  begin({ state, offset, output }: ApplyOptions): void {
+    const { states, badResults, waitingResults } = this.#parts;
+    this.#isHeld = states.heldBecause !== null;
+    this.#hasTimeline = this.#parts.hasTimeline();
+    // Otherwise a result fails with its event, or the call has to repeat its trial exactly.
+    this.#mayCut = badResults.areGivenUp && output.results?.isCareful !== true;
+    waitingResults.before(state, offset < 0 ? 'tick' : 'event');
+  }
+
   apply(act: Act, options: ApplyOptions): Applied {
-    const { chain, states, misses, waitingResults } = this.#parts;
+    const { chain, waitingResults, clocks } = this.#parts;
+    const { state, offset } = options;
+    this.#sinceMs = null;
+    this.isCut = false;
+    if (this.#mayCut) chain.scope.isTimeUp = this.#isTimeUp;
+    if (waitingResults.hasWaits) waitingResults.before(state, offset < 0 ? 'tick' : 'event');
+    const outcome = this.#isHeld ? 'outage' : this.#try(act, options);
+    const retryMs = waitingResults.hasWaits ? waitingResults.untilRetryMs(state.partition) : Infinity;
+    if (retryMs < Infinity) clocks?.tickAfter(state, retryMs);
+    chain.scope.isTimeUp = undefined;
+    this.isCut &&= outcome === 'applied' && chain.hasMoreDue;
+    return outcome;
+  }
+
+  /** `begin` and `apply` for a tick. */
+  tick(act: Act, options: ApplyOptions): Applied {
+    this.begin(options);
+    this.#parts.busy?.onRun();
+    const outcome = this.apply(act, options);
+    this.#parts.busy?.onYield();
+    return outcome;
+  }
+
+  /** Call it if `isCut`. What a tick cannot do stays due, for the next event or tick. */
+  async finish(
+    tick: Act,
+    { state, output }: Pick<ApplyOptions, 'state' | 'output'>,
+    isVoid: () => boolean,
+  ): Promise<void> {
+    while (this.isCut && sizeOf(output) < this.#parts.changesMax + EXTRA_ROOM) {
+      await takeTurn(this.#parts.seams.clock);
+      if (isVoid()) return;
+      this.tick(tick, { state, offset: -1, output, roomMax: Number.POSITIVE_INFINITY });
+    }
+  }
+
+  readonly #isTimeUp = (): boolean => {
+    const nowMs = this.#parts.seams.clock.elapsedMs();
+    this.#sinceMs ??= nowMs;
+    this.isCut ||= nowMs - this.#sinceMs >= TURN_MS;
+    return this.isCut;
+  };
+
+  #try(act: Act, options: ApplyOptions): Applied {
+    const { chain, misses, waitingResults } = this.#parts;
     const { state, output } = options;
-    if (states.heldBecause !== null) return 'outage';
-    const savepoints = state.savepoints();
-    const { changedKeys: changedBefore, sharedValues: sharedBefore } = state;
-    // Forget earlier doubts: running this call again can only settle its own.
-    state.doubts.clear();
+    const tables = state.only ?? state;
+    const savepoints = state.only === null ? state.savepoints() : state.only.savepoint();
+    const { changedKeys: changedBefore, sharedValues: sharedBefore } = tables;
+    // Forget earlier doubts: running this call again can only settle its own. A stream has none.
+    if (!this.#isDefinition) state.doubts.clear();
     misses.count = 0;
     try {
       // The timeline shows each kept value, so no total may change in place.
-      const outputs = this.#isDefinition && this.#parts.hasTimeline() ? state.exactly(act) : act();
+      const outputs = this.#isDefinition && this.#hasTimeline ? state.exactly(act) : act();
       // A table has failed. An operator may have caught that error, but its outputs cannot be trusted.
-      if (state.failure !== null) throw state.failure;
+      if (tables.failure !== null) throw tables.failure;
       // It is negative if the call has removed entries that the batch had added.
-      const changedKeys = state.changedKeys - changedBefore;
+      const changedKeys = tables.changedKeys - changedBefore;
       output.hasMoreDue ||= chain.hasMoreDue;
       let hasFailedResult = false;
-      for (const { failure } of outputs) hasFailedResult ||= failure !== undefined;
+      for (let at = 0; at < outputs.length; at += 1) hasFailedResult ||= outputs[at]?.failure !== undefined;
       const hasRoom = sizeOf(output) + outputs.length + changedKeys <= options.roomMax;
       if (!hasRoom || (hasFailedResult && isInexact(state, sharedBefore)))
         return this.#runFirst(act, options, savepoints);
-      const waitsFor = waitingResults.after(hasFailedResult ? outputs : NO_OUTPUTS, state, chain.hasMoreDue);
+      const waitsFor =
+        hasFailedResult || waitingResults.hasWaits
+          ? waitingResults.after(hasFailedResult ? outputs : NO_OUTPUTS, state, chain.hasMoreDue)
+          : null;
       if (waitsFor !== null) {
         this.#reject(act, options, savepoints);
         return { waitsFor };
@@ -114,46 +181,45 @@ export class Applier {
   /** Adds it to its batch, and ends its savepoint. @throws RangeError for an output without a destination, before it has added anything */
   #accept(options: ApplyOptions, outputs: readonly CompleteOutput[], changedKeys: number): void {
     const { state, offset, replyId, output } = options;
-    const { chain, misses, clocks } = this.#parts;
-    if (outputs.length > 0) this.#takeOutputs(outputs, options);
-    if (outputs.length > 0 || changedKeys > 0) output.states.set(state.partition, state);
-    if (replyId !== undefined && !outputs.some((one) => isPassed(one) || one.kept))
-      output.replies.push(filtered(replyId, outputs));
-    output.changedKeys += changedKeys;
-    output.withoutRow += misses.count;
-    addCounts(output.inputs, chain.inputs);
-    chain.steps.addCountsTo(output.stepCounts);
-    if (offset < 0 || chain.hasMoreDue) clocks?.onApplied(state, offset < 0 ? 'tick' : 'event', chain.hasMoreDue);
-    state.endEvent();
-    chain.lentRows.endEvent();
-  }
-
-  #takeOutputs(outputs: readonly CompleteOutput[], options: ApplyOptions): void {
-    const { state, offset, replyId, output } = options;
-    const { stage, to } = this.#parts;
+    const { chain, misses, clocks, stage, to } = this.#parts;
     let passes = false;
-    for (const one of outputs) passes ||= one.kept === undefined && isPassed(one);
+    for (let at = 0; at < outputs.length; at += 1)
+      passes ||= outputs[at]?.kept === undefined && isPassed(outputs[at] as CompleteOutput);
     if (passes && stage === null && to === null)
       throw new RangeError('the output of the last operator has no destination: set a topic (to), or add a handler');
     const firstPassed = output.passed.length;
     // The first output that reaches the handler gets the reply, and so does the first kept value.
     const request = replyId === undefined ? undefined : outputs.find(isPassed);
     const keptRequest = replyId === undefined ? undefined : outputs.find(({ kept }) => kept !== undefined);
-    for (const one of outputs) {
+    for (let at = 0; at < outputs.length; at += 1) {
+      const one = outputs[at] as CompleteOutput;
       if (one.kept !== undefined) this.#keep(one.kept, options, one === keptRequest ? replyId : undefined);
-      if (one.kept !== undefined && one.topic === null) continue;
-      const { event, topic, discard, failure } = one;
-      if (this.#isDefinition) output.bytes += bytesOf(event.data);
-      if (discard !== undefined) this.#noteDiscard(discard, one.letter, options);
-      // A result has failed alone. Its event counts, and batch-outcomes.ts gives the result up.
-      if (failure !== undefined) output.badResults.push({ ...failure, event, partition: state.partition, offset });
-      else if (discard === undefined || topic !== null)
-        this.#send(one, options, { replyId: one === request ? replyId : undefined, firstPassed });
+      if (one.kept === undefined || one.topic !== null)
+        this.#takeEvent(one, options, { replyId: one === request ? replyId : undefined, firstPassed });
     }
+    if (outputs.length > 0 || changedKeys > 0) output.states.set(state.partition, state);
+    if (replyId !== undefined && (request ?? keptRequest) === undefined)
+      output.replies.push(filtered(replyId, outputs));
+    output.changedKeys += changedKeys;
+    output.withoutRow += misses.count;
+    chain.addCountsTo(output);
+    if (offset < 0 || chain.hasMoreDue) clocks?.onApplied(state, offset < 0 ? 'tick' : 'event', chain.hasMoreDue);
+    (state.only ?? state).endEvent();
+    if (!this.#isDefinition) chain.lentRows.endEvent();
+  }
+
+  #takeEvent(one: CompleteOutput, options: ApplyOptions, sending: Sending): void {
+    const { state, offset, output } = options;
+    const { event, topic, discard, failure } = one;
+    if (this.#isDefinition) output.bytes += bytesOf(event.data);
+    if (discard !== undefined) this.#noteDiscard(discard, one.letter, options);
+    // A result has failed alone. Its event counts, and batch-outcomes.ts gives the result up.
+    if (failure !== undefined) output.badResults.push({ ...failure, event, partition: state.partition, offset });
+    else if (discard === undefined || topic !== null) this.#send(one, options, sending);
   }
 
   #keep(kept: KeptValue, { state, offset, output }: ApplyOptions, replyId: string | undefined): void {
-    output.kept ??= new KeptBatch(this.#parts.hasTimeline() ? 'all' : 'winners');
+    output.kept ??= new KeptBatch(this.#hasTimeline ? 'all' : 'winners');
     const isKept = output.kept.add({ kept, partition: state.partition, offset });
     if (replyId !== undefined) output.replies.push({ id: replyId, ...(!isKept && { error: NOT_KEPT }) });
   }
@@ -173,7 +239,7 @@ export class Applier {
   /** To its topic, or else to the handler. */
   #send({ event, topic }: CompleteOutput, options: ApplyOptions, { replyId, firstPassed }: Sending): void {
     const { stage, to, storedName } = this.#parts;
-    const { state, offset, timeMs, topicId, output } = options;
+    const { state, offset, output } = options;
     const { partition } = state;
     const target = topic ?? (stage === null ? to : null);
     if (target !== null) {
@@ -181,6 +247,7 @@ export class Applier {
       output.emitted.push({ topic: target, inputPartition: partition, event: own });
       return;
     }
+    const { timeMs, topicId } = options.delivery?.() ?? {};
     const [key, outputIndex] = [keyOf(event), output.passed.length - firstPassed];
     const delivery = { topic: this.#parts.topic, partition, offset, key, event, timeMs, topicId, outputIndex };
     output.passed.push(replyId === undefined ? delivery : { ...delivery, replyId });
@@ -199,7 +266,7 @@ export class Applier {
     const { clocks, states, haltIfBug } = this.#parts;
     if (error instanceof OperatorError) {
       // Without the hold, windows may close and make room.
-      if (error.cause instanceof StateFullError && clocks?.giveWay(options.state)) return this.apply(act, options);
+      if (error.cause instanceof StateFullError && clocks?.giveWay(options.state)) return this.#try(act, options);
       if (error.cause instanceof UnclearStateError) {
         states.hold(error.message);
         return 'outage';
@@ -215,7 +282,7 @@ export class Applier {
   #runFirst(act: Act, options: ApplyOptions, savepoints: Savepoints): Applied {
     options.output.hasMoreDue = true;
     undo(act, options.state, savepoints);
-    return options.roomMax === Infinity ? options.state.exactly(() => this.apply(act, options)) : 'no room';
+    return options.roomMax === Infinity ? options.state.exactly(() => this.#try(act, options)) : 'no room';
   }
 }
 

@@ -17,30 +17,39 @@
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { RECORD } from '../../../core/events/envelope/carried-record.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import { StateFullError, type StateTable } from '../../../core/events/operators/state-table.ts';
 import { suspectOf } from '../../../core/events/operators/thread-suspects.ts';
 import { countOf, EventRange, eventsIn, OpenedEvent, partOf } from '../../../core/events/records/event-range.ts';
 import type { RangeCursor } from '../../../core/events/records/range-cursor.ts';
 import type { Failure } from '../../../core/events/results/failure.ts';
-import { type CompleteOutput, OperatorError, type PlacedDiscard } from '../../../core/hooks/operator-host.ts';
+import type { OperatorOutput } from '../../../core/hooks/operator.ts';
+import {
+  type CompleteOutput,
+  errorOf,
+  OperatorError,
+  type OperatorLink,
+  type PlacedDiscard,
+} from '../../../core/hooks/operator-host.ts';
 import type { Prepared } from '../../../core/hooks/step-calls.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../../pipelines/base/handler/causes.ts';
 import type { StepName } from '../../pipelines/base/handler/outcome.ts';
 import { timeMsOf } from '../../pipelines/event-path/commit/emissions.ts';
-import { type Act, type Applied, hasThrown, isOnlyKept } from './applier.ts';
+import { type Act, type Applied, type Applier, hasThrown, isOnlyKept } from './applier.ts';
 import { type BatchOutput, emptyOutput } from './batch-output.ts';
 import { describeThrow, FAILED_MAX, failureIn } from './failed-events.ts';
 import { pastOperators } from './handler-stage.ts';
 import { InputEvents } from './input-events.ts';
-import type { LongPasses } from './long-passes.ts';
 import type { StepParts } from './step-parts.ts';
 import type { StepThrow } from './step-reports.ts';
 
 const BYTES_MAX = 8 << 20;
 /** The loop asks whether its turn is over in each new millisecond. A test may have stopped that clock, so it also asks after so many events. */
 const UNASKED_MAX = 32;
+/** Stands for the event of a plain record, which has no trace to pass on. */
+const UNTRACED: CloudEvent = { specversion: '1.0', id: '', source: '', type: '' };
 
 export interface BatchInput {
   /** One event, or a range of them. */
@@ -89,10 +98,10 @@ export interface BatchResult {
 }
 
 /** Null if the batch has become void. Nothing of it is left in the states then. */
-export async function runBatch(batch: Batch, parts: StepParts, passes: LongPasses): Promise<BatchResult | null> {
+export async function runBatch(batch: Batch, parts: StepParts, applier: Applier): Promise<BatchResult | null> {
   const { lentRows } = parts.chain;
   const opened: Opened = [];
-  const run = () => tryUntilDone(() => new BatchRun(batch, opened, parts, passes));
+  const run = () => tryUntilDone(() => new BatchRun(batch, opened, parts, applier));
   const undo = savepointOf(batch);
   lentRows.beginBatch();
   const result = await run();
@@ -131,8 +140,7 @@ class BatchRun implements BatchResult {
   readonly #batch: Batch;
   readonly #opened: Opened;
   readonly #parts: StepParts;
-  /** It calls the `Applier`, and limits how long one event's results may take. */
-  readonly #passes: LongPasses;
+  readonly #applier: Applier;
   readonly #undoBatch: () => void;
   readonly #endMs: number;
   /** For each stored event that is done: its time, or the event, whose time is only parsed if something is emitted. */
@@ -144,11 +152,11 @@ class BatchRun implements BatchResult {
   #applied = 0;
   #givenUp = 0;
 
-  constructor(batch: Batch, opened: Opened, parts: StepParts, passes: LongPasses) {
+  constructor(batch: Batch, opened: Opened, parts: StepParts, applier: Applier) {
     this.#batch = batch;
     this.#opened = opened;
     this.#parts = parts;
-    this.#passes = passes;
+    this.#applier = applier;
     this.done = batch.inputs.map(() => 0);
     this.output = emptyOutput(parts.refused?.begin('batch'));
     this.#undoBatch = savepointOf(batch);
@@ -158,6 +166,7 @@ class BatchRun implements BatchResult {
   /** @param end  the event before which it ends, if an earlier try has set one */
   async run(end: Position | undefined): Promise<Ending> {
     const ending = await this.#runEvents(end);
+    this.#parts.chain.movers.releaseEvent();
     if (ending === 'void') this.#undoBatch();
     if (ending === 'done') this.#listDone();
     return ending;
@@ -187,7 +196,7 @@ class BatchRun implements BatchResult {
         if (yields && clock.elapsedMs() >= this.#endMs) return 'done';
 
         const next = this.#runInTurn(act, events, { input, at: results?.isCareful ? at + 1 : count });
-        if (this.#passes.isCut && !(await this.#finishResults(state))) return 'void';
+        if (this.#applier.isCut && !(await this.#finishResults(state))) return 'void';
         if (next === 'next event') continue;
         if (next === 'end batch') return 'done';
         if (next === 'try again before it') return { againUpTo: { input, at: this.done[input] as number } };
@@ -201,7 +210,7 @@ class BatchRun implements BatchResult {
 
   /** Null if the operators need its events. */
   #cursorOf({ events }: BatchInput): RangeCursor | null {
-    return this.#parts.chain.readsRecords && events instanceof EventRange ? events.cursor() : null;
+    return this.#parts.chain.read !== undefined && events instanceof EventRange ? events.cursor() : null;
   }
 
   #decoded(input: number): readonly Delivery[] {
@@ -209,30 +218,31 @@ class BatchRun implements BatchResult {
     return this.#opened[input];
   }
 
-  /** Calls the operators for the event at hand, whichever that is by then. The applier does this inside the event's savepoint. */
-  #actFor(events: InputEvents, { prepared }: BatchInput): Act {
-    const { state } = events;
-    const { replayClock } = this.#parts;
-    return () => {
-      const { record } = events;
-      // If it runs again, it is decoded.
-      events.record = null;
-      const isRead = record !== null && replayClock?.beforeRecord(record.writtenMs, state) !== false;
-      return isRead ? this.#read(record, events) : this.#outputsOf(events.delivery(), state, prepared?.[events.at]);
-    };
-  }
-
   /** Runs at least one event, and more up to that position, until something has to be awaited. So the usual event costs no `await`. */
   #runInTurn(act: Act, events: InputEvents, { input, at: end }: Position): Next {
-    const { busy, seams } = this.#parts;
+    const { busy, seams, changesMax } = this.#parts;
+    const { state, output } = events;
     let askedMs = Number.NaN;
     let next: Next = 'next event';
     this.#hasNotedFeeders = false;
+    this.#applier.begin(events);
+    // A batch reports its events together, because two more looks at the clock would cost each of them.
     busy?.onRun();
     for (let at = events.at; at < end; at += 1) {
       events.moveTo(at);
-      next = this.#runEvent(act, events, input);
-      if (next !== 'next event' || this.#passes.isCut) break;
+      const { record } = events;
+      const sharedBefore = (state.only ?? state).sharedValues;
+      const discardsBefore = output.discards.length;
+      // The first event always fits. Otherwise a large one would never run.
+      if (this.#applied > 0) events.roomMax = changesMax;
+      const outcome = this.#applier.apply(act, events);
+      if (output.discards.length > discardsBefore) this.#noteDiscard(input, discardsBefore);
+      if (outcome === 'applied') this.#applied += 1;
+      next =
+        outcome === 'applied'
+          ? this.#markDone(events, input, record)
+          : this.#afterUndo(outcome, events, { input, sharedBefore });
+      if (next !== 'next event' || this.#applier.isCut) break;
       if (this.#nowMs === askedMs && at % UNASKED_MAX !== 0) continue;
       if (this.#batch.isVoid() || isTurnOver(seams.clock)) break;
       askedMs = this.#nowMs;
@@ -241,48 +251,42 @@ class BatchRun implements BatchResult {
     return next;
   }
 
-  #runEvent(act: Act, events: InputEvents, input: number): Next {
-    const { state, output, record } = events;
-    const sharedBefore = state.sharedValues;
-    const discardsBefore = output.discards.length;
-    const timeMs = record?.timeMs;
-    // The first event always fits. Otherwise a large one would never run.
-    if (this.#applied > 0) events.roomMax = this.#parts.changesMax;
-    const outcome = this.#passes.apply(act, events);
-    if (output.discards.length > discardsBefore) this.#noteDiscard(input, discardsBefore);
-    if (outcome === 'applied') {
-      this.#applied += 1;
-      return this.#markDone(events, input, timeMs);
-    }
-    this.#hasNotedFeeders = false;
-    // The applier has undone the event. `sharedValues` grows if that undo may have missed a change in a large value.
-    if (state.sharedValues > sharedBefore && this.#applied > 0) return this.#startOverWithout({ input, at: events.at });
-    if (outcome === 'no room') return 'end batch';
-    if (outcome === 'outage') return 'halt partition';
-    return this.#fail(outcome, events, input);
-  }
-
-  /** Like `#outputsOf`, for a plain record. */
-  #read(record: RangeCursor, events: InputEvents): readonly CompleteOutput[] {
-    const { chain, seams, clocks, onEvent } = this.#parts;
+  /** Calls the operators for the event at hand, whichever that is by then. The applier does this inside the event's savepoint. */
+  #actFor(events: InputEvents, { prepared }: BatchInput): Act {
+    const { chain, seams, clocks, replayClock, onEvent } = this.#parts;
     const { state } = events;
-    const { limits } = state.tables[0] as StateTable;
-    const { timeMs, writtenMs, cause } = record;
-    this.#nowMs = seams.clock.now();
-    onEvent?.(events.offset);
-    if (!this.#hasNotedFeeders) clocks?.beforeEvent(state);
-    this.#hasNotedFeeders = true;
-    // See `writtenMsOf`. Only a timestamp before the event's time limits it, so most records need not tell whose they are.
-    limits.writtenMs = writtenMs < timeMs && RECORD in cause.event ? Infinity : writtenMs;
-    limits.inputStoredMs = null;
-    chain.topic = record.topic;
-    chain.place = record;
-    chain.prepared = undefined;
-    chain.eventMs = timeMs;
-    const outputs = chain.read(record, state, this.#nowMs);
-    for (const { kept, topic } of outputs)
-      if (kept === undefined || topic !== null) return this.#withOwnIds(outputs, record.topic, events);
-    return outputs;
+    const { scope, read } = chain;
+    return () => {
+      const { record } = events;
+      // If it runs again, it is decoded.
+      events.record = null;
+      if (record === null || read === undefined || replayClock?.beforeRecord(record.writtenMs, state) === false)
+        return this.#outputsOf(events.delivery(), state, prepared?.[events.at]);
+      const { limits } = state.only as StateTable;
+      this.#nowMs = seams.clock.now();
+      onEvent?.(events.offset);
+      if (!this.#hasNotedFeeders) clocks?.beforeEvent(state);
+      this.#hasNotedFeeders = true;
+      // See `writtenMsOf`. Only a timestamp before the event's time limits it, so most records need not tell whose they are.
+      limits.writtenMs = record.writtenMs < record.timeMs && RECORD in record.cause.event ? Infinity : record.writtenMs;
+      limits.inputStoredMs = null;
+      chain.begin(state, this.#nowMs);
+      chain.inputs[0] = 1;
+      scope.topic = record.topic;
+      scope.place = record;
+      scope.prepared = undefined;
+      scope.eventMs = undefined;
+      let made: readonly OperatorOutput[];
+      try {
+        made = read(record, scope);
+      } catch (cause) {
+        throw errorOf(chain.links[0] as OperatorLink, cause);
+      }
+      for (let at = 0; at < made.length; at += 1)
+        if (made[at]?.kept === undefined)
+          return this.#withOwnIds(chain.completeAll(made, UNTRACED), record.topic, events);
+      return made as readonly CompleteOutput[];
+    };
   }
 
   #outputsOf(delivery: Delivery, state: PartitionState, prepared: Prepared | undefined): readonly CompleteOutput[] {
@@ -290,26 +294,26 @@ class BatchRun implements BatchResult {
     this.#nowMs = seams.clock.now();
     // The redriven dead letter of a handler has passed the operators before.
     const forHandler = stage === null ? null : pastOperators(delivery.event);
-    if (forHandler !== null) return chain.bypass(forHandler);
+    if (forHandler !== null) return chain.bypass(forHandler, state, this.#nowMs);
     this.#parts.onEvent?.(suspectOf(delivery));
     this.#setTimeLimits(delivery, state);
     // An event enters at the first operator. Only a redrive enters later.
     const entry = chain.inner === undefined ? badResults.entryOf(delivery.event) : null;
-    chain.topic = delivery.topic;
-    chain.place = delivery.origin ?? delivery;
-    chain.prepared = prepared;
-    chain.eventMs = delivery instanceof OpenedEvent ? delivery.eventMs : undefined;
+    chain.scope.topic = delivery.topic;
+    chain.scope.place = delivery.origin ?? delivery;
+    chain.scope.prepared = prepared;
+    chain.scope.eventMs = delivery instanceof OpenedEvent ? delivery.eventMs : undefined;
     const outputs = chain.apply(entry?.event ?? delivery.event, state, this.#nowMs, entry?.at);
     return outputs.every(isOnlyKept)
       ? outputs
       : this.#withOwnIds(outputs, delivery.topic, { delivery: () => delivery });
   }
 
-  /** The event is applied or given up, so the batch's commit will have its offset. @param timeMs  its time, if it is a plain record */
-  #markDone(events: InputEvents, input: number, timeMs?: number): Next {
+  /** The event is applied or given up, so the batch's commit will have its offset. @param record  if it is a plain one */
+  #markDone(events: InputEvents, input: number, record: RangeCursor | null): Next {
     const { output } = this;
     this.done[input] = events.at + 1;
-    if (events.offset >= 0) this.#times.push(timeMs ?? events.delivery());
+    if (events.offset >= 0) this.#times.push(record?.timeMs ?? events.delivery());
     const isFull = this.#givenUp === FAILED_MAX || output.bytes + (output.kept?.chars ?? 0) >= BYTES_MAX;
     return isFull ? 'end batch' : 'next event';
   }
@@ -329,13 +333,28 @@ class BatchRun implements BatchResult {
 
   // An event that is undone
 
+  #afterUndo(
+    outcome: Exclude<Applied, 'applied'>,
+    events: InputEvents,
+    began: { input: number; sharedBefore: number },
+  ): Next {
+    const { input, sharedBefore } = began;
+    this.#hasNotedFeeders = false;
+    // `sharedValues` grows if the undo may have missed a change in a large value.
+    if (events.state.sharedValues > sharedBefore && this.#applied > 0)
+      return this.#startOverWithout({ input, at: events.at });
+    if (outcome === 'no room') return 'end batch';
+    if (outcome === 'outage') return 'halt partition';
+    return this.#fail(outcome, events, input);
+  }
+
   /** Gives the event up, or leaves it to the executor. batches.ts makes the dead letter from `failed`. */
   #fail(outcome: Failed, events: InputEvents, input: number): Next {
     const isGivenUp = this.#batch.inputs[input]?.mayGiveUp === true && isOwnFault(outcome);
     this.failed.push({ input, at: events.at, delivery: events.delivery(), isGivenUp, ...reasonOf(outcome) });
     if (!isGivenUp) return 'halt partition';
     this.#givenUp += 1;
-    return this.#markDone(events, input);
+    return this.#markDone(events, input, null);
   }
 
   /**
@@ -398,13 +417,13 @@ class BatchRun implements BatchResult {
   }
 
   /**
-   * The event has released more results than fit into one turn. The rest follow before the next event (long-passes.ts).
+   * The event has released more results than fit into one turn. The rest follow before the next event (applier.ts).
    * @returns false if the batch has become void
    */
   async #finishResults(state: PartitionState): Promise<boolean> {
     const { chain, seams } = this.#parts;
     const { isVoid } = this.#batch;
-    await this.#passes.finish(() => chain.tick(state, seams.clock.now(), 0), { state, output: this.output }, isVoid);
+    await this.#applier.finish(() => chain.tick(state, seams.clock.now(), 0), { state, output: this.output }, isVoid);
     return !isVoid();
   }
 }

@@ -17,8 +17,6 @@ export class InputEvents implements ApplyOptions {
   /** Set if that event is a plain record. Clear it when you use its value, because the steps may change that. */
   record: RangeCursor | null = null;
   offset = -1;
-  timeMs: number | undefined = undefined;
-  topicId: string | undefined;
   replyId: string | undefined = undefined;
   roomMax = Number.POSITIVE_INFINITY;
   readonly #first: number;
@@ -30,7 +28,6 @@ export class InputEvents implements ApplyOptions {
   constructor(input: Delivery, events: RangeCursor | readonly Delivery[], state: PartitionState, output: BatchOutput) {
     this.state = state;
     this.output = output;
-    this.topicId = input.topicId;
     this.#first = input.offset;
     this.#cursor = 'next' in events ? events : null;
     this.#decoded = 'next' in events ? [] : events;
@@ -43,14 +40,13 @@ export class InputEvents implements ApplyOptions {
     this.at = at;
     this.#delivery = this.#decoded[at];
     if (cursor === null) {
-      ({ offset: this.offset, timeMs: this.timeMs, topicId: this.topicId, replyId: this.replyId } = this.delivery());
+      ({ offset: this.offset, replyId: this.replyId } = this.delivery());
       return;
     }
     cursor.next();
     this.record = cursor.isPlain ? cursor : null;
     // A range of bytes has no gap.
     this.offset = this.#first + at;
-    this.timeMs = cursor.writtenMs;
   }
 
   delivery(): Delivery {

@@ -19,11 +19,10 @@ import {
 import { RANGE_KEYS } from '../../../core/events/records/known-keys.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import type { RunnerLoad } from '../../pipelines/base/handler/handler-runner.ts';
-import type { Applied } from './applier.ts';
+import { type Applied, Applier } from './applier.ts';
 import type { BatchOutput } from './batch-output.ts';
 import { type Batch, type BatchResult, runBatch } from './batch-run.ts';
 import { EntryErase } from './entry-erase.ts';
-import { LongPasses } from './long-passes.ts';
 import type { StepParts } from './step-parts.ts';
 
 /** A tick of one partition. See `OperatorHost.tick`. */
@@ -76,12 +75,12 @@ export interface StepSite {
 export class LocalSite implements StepSite {
   readonly isParallel = false;
   readonly #parts: StepParts;
-  readonly #passes: LongPasses;
+  readonly #applier: Applier;
   readonly #erases = new WeakMap<KeySelection, EntryErase>();
 
   constructor(parts: StepParts) {
     this.#parts = parts;
-    this.#passes = new LongPasses(parts);
+    this.#applier = new Applier(parts);
   }
 
   get outage(): string | null {
@@ -93,7 +92,7 @@ export class LocalSite implements StepSite {
   }
 
   async batch(batch: Batch): Promise<BatchResult | null> {
-    const result = await runBatch(batch, this.#parts, this.#passes);
+    const result = await runBatch(batch, this.#parts, this.#applier);
     for (const state of batch.states.values()) if (!result?.output.states.has(state.partition)) state.skip();
     return result;
   }
@@ -103,8 +102,8 @@ export class LocalSite implements StepSite {
     let act = () => chain.tick(state, nowMs, runningMs, only);
     if (output.results?.isCareful) act = await output.results.withoutRefused(act, state);
     const options = { state, offset: -1, output, roomMax };
-    const outcome = this.#passes.apply(act, options);
-    if (this.#passes.isCut) await this.#passes.finish(act, options, () => closing.signal.aborted);
+    const outcome = this.#applier.tick(act, options);
+    if (this.#applier.isCut) await this.#applier.finish(act, options, () => closing.signal.aborted);
     if (!output.states.has(state.partition)) state.skip();
     return { outcome, hasMoreDue: chain.hasMoreDue || this.#parts.waitingResults.hasLoneWaits(state.partition) };
   }

@@ -34,6 +34,8 @@ interface Call {
 }
 
 export class WaitingResults {
+  /** While it is false, a call needs `after` only if a result has failed, and `before` only for another partition or kind of call. */
+  hasWaits = false;
   readonly #handling: Pick<HandlingConfig, 'retry' | 'onPoison'>;
   readonly #unavailableMs: number;
   readonly #seams: Seams;
@@ -86,6 +88,7 @@ export class WaitingResults {
   before(state: PartitionState, by: Call['by']): void {
     this.#state = state;
     this.#by = by;
+    this.hasWaits = this.#waits.event.size + this.#waits.tick.size + this.#lone.size > 0;
     const waits = this.#lone.size === 0 ? undefined : this.#lone.get(state.partition);
     if (waits?.state === state) waits.releaseUpTo(this.#seams.clock.elapsedMs());
     else if (waits !== undefined) this.#forgetKeys(state.partition);
@@ -106,6 +109,7 @@ export class WaitingResults {
     if (waits.isEmpty) this.#log(partition, failure);
     waits.hold({ ...wait, holder, key, id, by }, this.#seams.clock.elapsedMs());
     this.#lone.set(partition, waits);
+    this.hasWaits = true;
     return true;
   };
 
@@ -127,6 +131,7 @@ export class WaitingResults {
     const wait = this.#nextWait(failure, { partition, by }, earlier);
     if (wait === null) return this.#giveUp(partition);
     waits.set(partition, wait);
+    this.hasWaits = true;
     if (wait.outage.tries === 1) this.#log(partition, failure);
     return { ...failure, usesAttempt: false, retryAfterMs: Math.max(0, wait.atMs - this.#seams.clock.elapsedMs()) };
   }
