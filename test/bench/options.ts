@@ -112,7 +112,7 @@ export const HELP = `npm run bench -- <name> [options]
               The four tables of examples/analytics: --only dashboard, sites, backfill, live-20 or live-2000.
               --only aims: each load that has an aim, beside release 0.2.0 and Kafka Streams. --baseline takes several, with commas
   stream-cost calls and allocations for each event of a dashboard and of a kept count. It fails if a count misses its floor.
-              --only dashboard, count, calls or heap. --quick: a third of the events, and no failure
+              --only dashboard, count, lone, calls or heap. --quick: a third of the events, and no failure
   stream-kinds
               each kind of step beside the last release. --only takes backfill, reprocess, late, groupBy, sessions, process, mapAsync, to,
               threads or kit; log or kafka; small or large. Separate them by |

@@ -14,10 +14,11 @@ import type { Count } from './streams/counts.ts';
 const EVENTS = { usual: 60_000, quick: 20_000 };
 
 const ROWS = [
-  { stream: 'dashboard', meter: 'calls', title: 'a dashboard of four tables: calls of functions', floor: 700 },
-  { stream: 'dashboard', meter: 'heap', title: 'a dashboard of four tables: KB allocated', floor: 8 },
-  { stream: 'count', meter: 'calls', title: 'a kept count: calls of functions', floor: 200 },
-  { stream: 'count', meter: 'heap', title: 'a kept count: KB allocated', floor: 2.5 },
+  { stream: 'dashboard', meter: 'calls', title: 'a dashboard of four tables: calls of functions', floor: 300 },
+  { stream: 'dashboard', meter: 'heap', title: 'a dashboard of four tables: KB allocated', floor: 4 },
+  { stream: 'count', meter: 'calls', title: 'a kept count: calls of functions', floor: 80 },
+  { stream: 'count', meter: 'heap', title: 'a kept count: KB allocated', floor: 1.2 },
+  { stream: 'lone', meter: 'calls', title: 'a lone hit of the dashboard, with its publish: calls', floor: 3000 },
 ] as const;
 
 export async function streamCostBench({ directory, baseline, only, isQuick, record }: BenchOptions): Promise<void> {
@@ -29,10 +30,11 @@ export async function streamCostBench({ directory, baseline, only, isQuick, reco
     if (!only.split('|').some((part) => `${stream} ${meter}`.includes(part))) continue;
     const figures: number[] = [];
     for (const checkout of checkouts) figures.push(await take({ checkout, directory, stream, meter, events }));
+    process.stderr.write(`${title}: ${figures.map(showNumber).join(', ')}\n`);
     table.push([title, ...figures.map(showNumber), String(floor)]);
     if (!isQuick && (figures[0] ?? 0) > floor) process.exitCode = 1;
   }
-  const method = `Each stream works off ${events.toLocaleString('en')} stored events, after as many that warm it up. The counts are of the app's thread, and include the commits. Allocations are from V8's sampling heap profiler, with collected objects.`;
+  const method = `Each stream works off ${events.toLocaleString('en')} stored events, after as many that warm it up. Lone hits come at 20 per second. The counts are of the app's thread, and include the commits. Allocations are from V8's sampling heap profiler, with collected objects.`;
   const text = ['## The cost of a stream', showConditions(taken), method, markdownTable(table)].join('\n\n');
   process.stdout.write(`${text}\n`);
   if (record) recordSection('stream-cost', text);

@@ -63,14 +63,26 @@ export async function streamsBench(options: BenchOptions): Promise<void> {
   for (const query of new Set(loads.map(queryOf))) {
     const tasks = loads.filter((load) => queryOf(load) === query).map(taskOf);
     process.stderr.write(`${tasks.map(({ load }) => load).join(', ')}: the sides take turns\n`);
+    const known = new Set(sides.flatMap(({ figures }) => Object.keys(figures)));
     await inTurns(tasks.flatMap((task) => sides.map((side) => measuring(side, task, options.directory))));
     // A later query may fail.
+    process.stderr.write(`${progressOf(sides, known)}after ${Math.round(process.uptime())} s\n`);
     writeSamples('streams', { taken, sides });
   }
   const title = only === '' ? 'Streams' : `Streams: ${only.split('|').join(', ')}`;
   const text = [`## ${title}`, showConditions(taken), tableOf(sides)].join('\n\n');
   process.stdout.write(`${[text, aimsTable(sides), FLOORS].filter(Boolean).join('\n\n')}\n`);
   if (options.record) recordSection(title.toLowerCase().replace(/\W+/g, '-'), text);
+}
+
+/** A line for each figure whose title is not among those. */
+function progressOf(sides: readonly Side[], known: ReadonlySet<string>): string {
+  const lines = sides.flatMap(({ name, figures }) =>
+    Object.entries(figures).map(([title, samples]) =>
+      known.has(title) ? '' : `  ${name}: ${title}: ${showSpread(spreadOf(samples))}\n`,
+    ),
+  );
+  return lines.join('');
 }
 
 function queryOf({ load, tenfold }: Load): string {

@@ -16,16 +16,16 @@ export const AIMS_RELEASE = '0.2.0';
 export const RIVAL = 'Kafka Streams';
 
 export const AIMS: readonly { readonly load: Query | DashboardLoad; readonly aim: number }[] = [
-  { load: 'scan', aim: 0.8 },
-  { load: 'tumbling', aim: 0.6 },
-  { load: 'rekeyed', aim: 0.8 },
-  { load: 'lookup', aim: 1.2 },
-  { load: 'join', aim: 1 },
-  { load: 'dashboard', aim: 0.2 },
-  { load: 'sites', aim: 0.4 },
-  { load: 'backfill', aim: 0.5 },
-  { load: 'live-20', aim: 1 },
-  { load: 'live-2000', aim: 1 },
+  { load: 'scan', aim: 0.5 },
+  { load: 'tumbling', aim: 0.4 },
+  { load: 'rekeyed', aim: 0.5 },
+  { load: 'lookup', aim: 0.7 },
+  { load: 'join', aim: 0.7 },
+  { load: 'dashboard', aim: 0.12 },
+  { load: 'sites', aim: 0.12 },
+  { load: 'backfill', aim: 0.25 },
+  { load: 'live-20', aim: 0.55 },
+  { load: 'live-2000', aim: 0.55 },
 ];
 
 /** @returns null if the sides have measured none of these loads */

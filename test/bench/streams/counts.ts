@@ -1,6 +1,7 @@
 /** A process that takes one count of the `stream-cost` benchmark, and prints it. It needs the plain modules, to tell our calls from Node.js's. */
 
 import { Session } from 'node:inspector/promises';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { EventInit } from 'threadkeeper';
 import { dashboardOf } from '../../programs/dashboard.ts';
 import { Prng } from '../../simulation/prng.ts';
@@ -13,7 +14,8 @@ import { allocatedBytesOf } from './live.ts';
 export interface Count {
   readonly checkout: string;
   readonly directory: string;
-  readonly stream: keyof typeof STREAMS;
+  /** `lone` is the dashboard with live hits. */
+  readonly stream: keyof typeof STREAMS | 'lone';
   readonly meter: keyof typeof METERS;
   /** In the round that warms up, and in the one that counts. */
   readonly events: number;
@@ -21,6 +23,7 @@ export interface Count {
 
 const UNPACKED = 'threadkeeper-unpacked';
 const BIDS_PER_AUCTION = 15;
+const LONE = { hits: 100, everyMs: 50 };
 
 const count: Count = JSON.parse(process.argv[2] ?? '');
 const { defineApp } = await importEntry<typeof import('threadkeeper')>(count.checkout, '.', UNPACKED);
@@ -77,15 +80,31 @@ if (count.meter === 'calls') {
   await session.post('Profiler.enable');
   await session.post('Profiler.startPreciseCoverage', { callCount: true });
 }
-const { topic, stream, events } = STREAMS[count.stream](2 * count.events);
+const { topic, stream, events } =
+  count.stream === 'lone' ? STREAMS.dashboard(2 * LONE.hits) : STREAMS[count.stream](2 * count.events);
 const config = { ensemble: { dataDir: count.directory }, topics: { [topic]: { partitions: PARTITIONS } } };
 const app = defineApp({ handlers: [stream], config, cwd: count.directory });
-const store = (first: number) => publish(app, topic, count.events, (at) => events[first + at] ?? { type: 'none' });
-await app.pause(stream.name);
-await store(0);
-await workOff(app, [stream.name]);
-await store(count.events);
-const total = await METERS[count.meter](() => workOff(app, [stream.name]));
+
+async function ofBacklog(): Promise<number> {
+  const store = (first: number) => publish(app, topic, count.events, (at) => events[first + at] ?? { type: 'none' });
+  await app.pause(stream.name);
+  await store(0);
+  await workOff(app, [stream.name]);
+  await store(count.events);
+  return (await METERS[count.meter](() => workOff(app, [stream.name]))) / count.events;
+}
+
+async function ofLoneHits(): Promise<number> {
+  const send = async (hits: readonly EventInit[]): Promise<void> => {
+    for (const hit of hits)
+      await Promise.all([app.publish(topic, { ...hit, time: new Date().toISOString() }), pause(LONE.everyMs)]);
+    await app.catchUp(stream.name);
+  };
+  await send(events.slice(0, LONE.hits));
+  return (await METERS[count.meter](() => send(events.slice(LONE.hits)))) / LONE.hits;
+}
+
+const figure = await (count.stream === 'lone' ? ofLoneHits() : ofBacklog());
 if ((await app.deadLetters(stream.name)).length > 0) throw new Error(`${count.stream} has dead letters`);
 await app.stop();
-console.log(`\n${total / count.events}`);
+console.log(`\n${figure}`);
