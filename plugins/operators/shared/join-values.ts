@@ -2,12 +2,16 @@
  * Where the values of a join wait.
  *
  * State: `l|r <key> <time> <source> <id>` holds a value and whether it had a partner; `x <time> …` lists them by time, to find expired ones.
+ *
+ * That index always has the oldest values of each key. The step leaves most others out, and lists one when it has become the oldest. It is
+ * usually due within the same commit then, so its place in the index costs no record.
  */
 
 import { timeKey, timeOfKey } from 'threadkeeper/plugin';
 import { TimedRows } from '../../../core/events/operators/cell-rows.ts';
 import { type Cell, type CellStore, opened } from '../../../core/events/operators/cells.ts';
-import { type TimedEntry, TimeIndex, type Timer } from '../../../core/events/operators/time-index.ts';
+import { DUE_MAX, type TimedEntry, TimeIndex, type Timer } from '../../../core/events/operators/time-index.ts';
+import { END_OF_TIME_MS, FIRST_MS } from '../../../core/events/operators/timed-cells.ts';
 
 export type Side = 'left' | 'right';
 
@@ -103,23 +107,45 @@ export class SingleValues<Payload> implements JoinValues<Payload> {
     const { repeatsPlaces } = this.#layout;
     const stored = repeatsPlaces ? { side, ...payload, isMatched } : { isMatched, ...payload };
     const hasRow = !key.includes(SEPARATOR);
-    const isShort = hasRow && !repeatsPlaces && this.#rows[side].between(key, timeMs, timeMs, 1).length === 0;
+    const twins = hasRow && !repeatsPlaces ? this.#rows[side].between(key, timeMs, timeMs, 2).length : -1;
+    // `firstAloneMs` has to find a value that may go alone.
+    const isLeftOut = twins === 0 && (isMatched || !this.#layout.goesAlone(side)) && this.#hasOlder(waiting);
     if (hasRow) this.#rows[side].put(key, timeMs, source + SEPARATOR + id, stored);
     else this.#state.put(placeOf(waiting), stored);
-    if (isShort) this.#expiries.put(timeMs, keyPlace(side, key) + SEPARATOR, SHORT);
-    else if (repeatsPlaces) this.#expiries.put(timeMs, placeOf(waiting), placeOf(waiting));
-    else this.#listInFull(waiting);
+    if (twins === 1) this.#listTwins(waiting);
+    else if (twins !== 0) this.#expiries.put(timeMs, placeOf(waiting), repeatsPlaces ? placeOf(waiting) : 0);
+    else if (!isLeftOut) this.#expiries.put(timeMs, keyPlace(side, key) + SEPARATOR, SHORT);
+  }
+
+  #hasOlder({ side, key, timeMs }: Arrival<Payload>): boolean {
+    const [own, other] = side === 'left' ? [this.#rows.left, this.#rows.right] : [this.#rows.right, this.#rows.left];
+    const untilMs = Math.round(timeMs) - 1;
+    return other.between(key, FIRST_MS, untilMs, 1).length > 0 || own.between(key, FIRST_MS, untilMs, 1).length > 0;
   }
 
   /** Values of one key and time need an entry each, because the index bounds how many expire at once. */
-  #listInFull(waiting: Waiting<Payload>): void {
-    const { side, key, timeMs } = waiting;
+  #listTwins({ side, key, timeMs }: Arrival<Payload>): void {
     const short = this.#expiries.find(timeMs, keyPlace(side, key) + SEPARATOR);
-    this.#expiries.put(timeMs, placeOf(waiting), 0);
-    if (short?.value !== SHORT) return;
-    short.set(undefined);
+    if (short?.value === SHORT) short.set(undefined);
     for (const cell of this.#rows[side].between(key, timeMs, timeMs))
       this.#expiries.put(timeMs, placeOf(this.#waitingIn(side, cell)), 0);
+  }
+
+  /** Call it once a value of the key has expired. */
+  #listOldest(key: string): void {
+    const left = this.#rows.left.between(key, FIRST_MS, END_OF_TIME_MS, 2);
+    const right = this.#rows.right.between(key, FIRST_MS, END_OF_TIME_MS, 2);
+    const timeMs = Math.min(left[0]?.timeMs ?? Infinity, right[0]?.timeMs ?? Infinity);
+    if (left[0]?.timeMs === timeMs && left[1]?.timeMs !== timeMs) this.#list('left', left[0]);
+    if (right[0]?.timeMs === timeMs && right[1]?.timeMs !== timeMs) this.#list('right', right[0]);
+  }
+
+  /** For the only value of its side, key and time. */
+  #list(side: Side, { row: key, timeMs, rest }: Cell): void {
+    const short = keyPlace(side, key) + SEPARATOR;
+    const isListed = (place: string): boolean => this.#expiries.find(timeMs, place) !== undefined;
+    if (!isListed(short) && !isListed(short + timeKey(timeMs) + SEPARATOR + rest))
+      this.#expiries.put(timeMs, short, SHORT);
   }
 
   isFull(span: Span, max: number): boolean {
@@ -157,21 +183,32 @@ export class SingleValues<Payload> implements JoinValues<Payload> {
   }
 
   countDue(untilMs: number, max: number): number {
-    return this.#expiries.oldest(untilMs, max).length;
+    const listed = this.#expiries.oldest(untilMs, max);
+    const lastMs = Math.round(untilMs);
+    let count = 0;
+    for (const key of new Set(listed.map(({ rest }) => keyAt(rest))))
+      for (const rows of Object.values(this.#rows))
+        if (count < max) count += rows.between(key, FIRST_MS, lastMs, max - count).length;
+    // A key with a `\0` has no rows.
+    return Math.max(count, listed.length);
   }
 
   takeDue(untilMs: number): Expired<Payload> {
-    const { entries, reachedMs, hasMore } = this.#expiries.takeDue(untilMs);
-    if (entries.length === 0) return NOTHING_EXPIRED;
+    if (this.#expiries.firstMs > Math.round(untilMs)) return NOTHING_EXPIRED;
     const alone: Waiting<Payload>[] = [];
-    for (const entry of entries) {
+    let reachedMs = -Infinity;
+    for (let left = DUE_MAX; left > 0; left -= 1) {
+      const entry = this.#expiries.takeFirst(untilMs);
+      if (entry === undefined) return { alone, reachedMs, hasMore: false };
       const side = sideAt(entry.rest);
       for (const cell of this.#listedBy(entry)) {
         if (this.#isAlone(side, cell)) alone.push(this.#waitingIn(side, cell));
         cell.set(undefined);
       }
+      if (!this.#layout.repeatsPlaces) this.#listOldest(keyAt(entry.rest));
+      reachedMs = entry.timeMs;
     }
-    return { alone, reachedMs, hasMore };
+    return { alone, reachedMs, hasMore: true };
   }
 
   #isAlone(side: Side, { value }: Cell): boolean {
@@ -241,6 +278,10 @@ function waitingAt<Payload>(place: string, stored: unknown): Waiting<Payload> {
 
 function sideAt(place: string): Side {
   return place.startsWith(LETTER.left) ? 'left' : 'right';
+}
+
+function keyAt(place: string): string {
+  return place.slice(2, place.indexOf(SEPARATOR, 2));
 }
 
 function keyPlace(side: Side, key: string): string {
