@@ -76,6 +76,9 @@ export class BatchBuffer {
     const at = this.end + LENGTH_BYTES;
     const bytes = this.reach(at + 1 + 2 * VARINT_BYTES_MAX);
     bytes[at] = 0;
+    // The records of a commit have one time.
+    bytes[at + 1] = 0;
+    if (timeMs === this.#baseTimeMs) return putVarint(bytes, at + 2, offsetDelta);
     return putVarint(bytes, putVarint(bytes, at + 1, timeMs - this.#baseTimeMs), offsetDelta);
   }
 
@@ -103,7 +106,11 @@ export class BatchBuffer {
 
   /** Fills the `reserved` bytes at `place` with the count of those that follow them up to `end`. @returns where these end now */
   putLength(place: number, reserved: number, end: number): number {
-    return this.putBefore(place, reserved, end, end - place - reserved);
+    const length = end - place - reserved;
+    if (reserved !== 2 || length < 1 << 6 || length >= 1 << 13) return this.putBefore(place, reserved, end, length);
+    this.#bytes[place] = (length << 1) | 0x80;
+    this.#bytes[place + 1] = length >>> 6;
+    return end;
   }
 
   /** The same with any number that is not negative. What follows moves if the number needs more or fewer bytes. */
@@ -122,7 +129,7 @@ export class BatchBuffer {
   putText(at: number, text: string): number {
     const { length } = text;
     if (length > SHORT_TEXT) return this.#putAnyText(at, text);
-    const bytes = this.reach(at + 1 + length);
+    const bytes = at + 1 + length > this.#size ? this.reach(at + 1 + length) : this.#bytes;
     let all = 0;
     for (let index = 0; index < length; index++) {
       const unit = text.charCodeAt(index);
@@ -165,7 +172,7 @@ export class BatchBuffer {
   repeat(at: number, from: number, to: number): number {
     const size = to - from;
     // Four at a time, which may write up to three too many: after the end, where nothing is written yet.
-    this.reach(at + size + 3);
+    if (at + size + 3 > this.#size) this.#enlarge(at + size + 3);
     const { words } = this;
     for (let done = 0; done < size; done += 4) words.setInt32(at + done, words.getInt32(from + done, true), true);
     return at + size;

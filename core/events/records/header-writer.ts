@@ -91,8 +91,10 @@ export class HeaderWriter {
     let to = from + this.#leadBytes;
     for (const name in event) {
       const value = event[name];
-      if (!isHeader(name, value)) continue;
-      const last = attributes[place++];
+      const last = attributes[place];
+      // The last record has shown that this name is a header.
+      if ((last?.name !== name || value === undefined) && !isHeader(name, value)) continue;
+      place += 1;
       if (last === undefined || last.name !== name) return OTHER_ATTRIBUTES;
       const valueAt = to + last.nameBytes;
       to = valueAt + last.valueBytes;
@@ -100,7 +102,7 @@ export class HeaderWriter {
       // The trace is repeated among the headers that are copied as a whole.
       if (typeof value !== last.type || name === 'traceparent' || name === 'tracestate') return OTHER_ATTRIBUTES;
       const start = buffer.repeat(at, from, valueAt);
-      at = buffer.putText(start, textOf(value));
+      at = buffer.putText(start, typeof value === 'string' ? value : String(value));
       from = to;
       last.value = value;
       last.valueBytes = at - start;

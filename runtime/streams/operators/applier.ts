@@ -244,7 +244,8 @@ export class Applier {
     const target = topic ?? (stage === null ? to : null);
     if (target !== null) {
       const own = replyId === undefined ? event : asRequest(event, replyTopicOf(storedName), replyId);
-      output.emitted.push({ topic: target, inputPartition: partition, event: own });
+      const isComplete = this.#isDefinition && own === event;
+      output.emitted.push({ topic: target, inputPartition: partition, event: own, isComplete });
       return;
     }
     const { timeMs, topicId } = options.delivery?.() ?? {};
@@ -310,10 +311,6 @@ function isInexact(state: PartitionState, sharedBefore: number): boolean {
 
 function isPassed({ topic, discard, failure, kept }: CompleteOutput): boolean {
   return topic === null && discard === undefined && failure === undefined && kept === undefined;
-}
-
-export function isOnlyKept({ topic, kept }: CompleteOutput): boolean {
-  return topic === null && kept !== undefined;
 }
 
 function filtered(id: string, outputs: readonly CompleteOutput[]): Reply {

@@ -17,6 +17,7 @@
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { RECORD } from '../../../core/events/envelope/carried-record.ts';
+import { isEmitId } from '../../../core/events/envelope/emit-id.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import { StateFullError, type StateTable } from '../../../core/events/operators/state-table.ts';
@@ -37,7 +38,7 @@ import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../../pipelines/base/handler/causes.ts';
 import type { StepName } from '../../pipelines/base/handler/outcome.ts';
 import { timeMsOf } from '../../pipelines/event-path/commit/emissions.ts';
-import { type Act, type Applied, type Applier, hasThrown, isOnlyKept } from './applier.ts';
+import { type Act, type Applied, type Applier, hasThrown } from './applier.ts';
 import { type BatchOutput, emptyOutput } from './batch-output.ts';
 import { describeThrow, FAILED_MAX, failureIn } from './failed-events.ts';
 import { pastOperators } from './handler-stage.ts';
@@ -304,9 +305,7 @@ class BatchRun implements BatchResult {
     chain.scope.prepared = prepared;
     chain.scope.eventMs = delivery instanceof OpenedEvent ? delivery.eventMs : undefined;
     const outputs = chain.apply(entry?.event ?? delivery.event, state, this.#nowMs, entry?.at);
-    return outputs.every(isOnlyKept)
-      ? outputs
-      : this.#withOwnIds(outputs, delivery.topic, { delivery: () => delivery });
+    return this.#withOwnIds(outputs, delivery.topic, { delivery: () => delivery });
   }
 
   /** The event is applied or given up, so the batch's commit will have its offset. @param record  if it is a plain one */
@@ -327,8 +326,12 @@ class BatchRun implements BatchResult {
       if (decoded !== undefined) for (const one of decoded.slice(0, count)) output.events.push(one);
       else if (count > 0) output.events.push(partOf(events, 0, count));
     }
-    if (output.emitted.length > 0)
-      output.inputTimes = Float64Array.from(this.#times, (one) => (typeof one === 'number' ? one : timeMsOf(one)));
+    if (output.emitted.length === 0) return;
+    output.inputTimes = new Float64Array(this.#times.length);
+    for (let at = 0; at < this.#times.length; at += 1) {
+      const one = this.#times[at] as number | Delivery;
+      output.inputTimes[at] = typeof one === 'number' ? one : timeMsOf(one);
+    }
   }
 
   // An event that is undone
@@ -401,8 +404,9 @@ class BatchRun implements BatchResult {
     input: Pick<InputEvents, 'delivery'>,
   ): readonly CompleteOutput[] {
     const { stage, to, round, storedName: pipeline } = this.#parts;
+    if (!outputs.some(hasEmitId)) return outputs;
     return outputs.map((output, index) => {
-      if (output.failure !== undefined || isOnlyKept(output)) return output;
+      if (!hasEmitId(output)) return output;
       const topic = output.topic ?? (stage === null ? to : null) ?? inputTopic;
       const cause = (): string => deriveId(causeOf(input.delivery(), null), index);
       const own = withOwnIdentity(output.event, topic, { pipeline, round, cause });
@@ -431,6 +435,10 @@ class BatchRun implements BatchResult {
 /** Another program chooses its record's timestamp, and a delayed or redriven event arrives only now. */
 function writtenMsOf({ event, offset, timeMs = Infinity }: Delivery): number {
   return offset < 0 || event.notbefore !== undefined || RECORD in event ? Infinity : timeMs;
+}
+
+function hasEmitId({ event, topic, kept, failure }: CompleteOutput): boolean {
+  return failure === undefined && (kept === undefined || topic !== null) && isEmitId(event.emitid ?? event.id);
 }
 
 type Failed = Exclude<Applied, string>;
