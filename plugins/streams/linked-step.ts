@@ -7,10 +7,17 @@
  *   With `park` or `stop`, the engine then fails the whole event.
  */
 
-import { isError, type OperatorOutput, type UnavailableError } from 'threadkeeper/plugin';
+import {
+  isError,
+  type OperatorOutput,
+  type OperatorScope,
+  type StepContext,
+  type UnavailableError,
+} from 'threadkeeper/plugin';
 import type { Cell } from '../../core/events/operators/cells.ts';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
 import type { StepCounts } from '../../core/events/operators/step-counts.ts';
+import type { Discarded } from '../../core/hooks/keyed-operators.ts';
 import { OperatorError } from '../../core/hooks/operator-host.ts';
 import { DefinitionStepError } from '../../core/hooks/step-error.ts';
 import { InvariantViolation, invariant } from '../../core/kit/assert.ts';
@@ -23,7 +30,6 @@ import { letterOf } from './letters.ts';
 import { LACK_ENTRY, lackIn, markedIfLacking, mixesValues, noteLack } from './partial.ts';
 import type { PlacedStep } from './placed-steps.ts';
 import type { Reason, Routes } from './routes.ts';
-import type { Run } from './run.ts';
 import {
   type Drop,
   type LackingWindow,
@@ -37,6 +43,34 @@ import {
   type StepState,
 } from './step.ts';
 import { putWaiting, WAITING } from './steps/waiting.ts';
+
+/** What all partitions of a stream share. */
+export interface StreamParts {
+  readonly pipeline: string;
+  readonly discarded: Discarded;
+  readonly steps: readonly PlacedStep[];
+  readonly counts: StepCounts;
+  readonly aroundResult: StepContext['aroundResult'];
+  readonly isErasedKey?: StepContext['isErasedKey'];
+}
+
+/** What a step uses of its partition's `Run`, which explains these. */
+interface StepRun extends Pick<StepNode, 'isErased'> {
+  readonly parts: StreamParts;
+  readonly scope: OperatorScope;
+  readonly outputs: OperatorOutput[];
+  readonly firstWatermarkMs: number;
+  readonly clockMs: number;
+  readonly hasFilledTime: boolean;
+  watermarkMs: number;
+  isInResult: boolean;
+  hasResults: boolean;
+  look(): number;
+  add(output: OperatorOutput): void;
+  setAside(node: Node, refused: Refused, side: number): void;
+  takesNoResult(): boolean;
+  checkChanges(): void;
+}
 
 export function inStep<Value>(name: string, call: () => Value): Value {
   try {
@@ -91,7 +125,7 @@ export class LinkedStep implements StepNode {
   given = 0;
   leavesFor: Reason | null = null;
 
-  readonly #run: Run;
+  readonly #run: StepRun;
   readonly #counts: StepCounts;
   readonly #canSkipQueue: boolean;
   /** Whether a late value may have to be a dead letter. */
@@ -105,7 +139,7 @@ export class LinkedStep implements StepNode {
   /** Whether the step has passed on the row that leaves. */
   #hasPassed = false;
 
-  constructor({ node, step, stateAt, upstream, isOnlyWay }: PlacedStep, state: StepState, run: Run) {
+  constructor({ node, step, stateAt, upstream, isOnlyWay }: PlacedStep, state: StepState, run: StepRun) {
     this.node = node;
     this.step = step;
     this.state = state;

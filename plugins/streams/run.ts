@@ -8,17 +8,14 @@
  * rest to the next one.
  */
 
-import type { OperatorOutput, OperatorScope, StepContext } from 'threadkeeper/plugin';
+import type { OperatorOutput, OperatorScope } from 'threadkeeper/plugin';
 import { originalOf } from '../../core/compat/merged-copies.ts';
-import type { StepCounts } from '../../core/events/operators/step-counts.ts';
 import { DUE_MAX } from '../../core/events/operators/time-index.ts';
 import type { Cause } from '../../core/events/records/cause.ts';
-import type { Discarded } from '../../core/hooks/keyed-operators.ts';
 import type { Node } from './graph.ts';
 import { eventOf } from './item.ts';
 import { shown } from './leaving.ts';
-import { errorIn, LinkedStep } from './linked-step.ts';
-import type { PlacedStep } from './placed-steps.ts';
+import { errorIn, LinkedStep, type StreamParts } from './linked-step.ts';
 import { type Refusal, withLetters } from './refusals.ts';
 import type { Refused, StepNode, StepState } from './step.ts';
 
@@ -26,16 +23,6 @@ import type { Refused, StepNode, StepState } from './step.ts';
 const CHANGES_MAX = 4000;
 /** Once its outputs and changes add up to this, an event or tick takes no more results. */
 const CHANGES_ENOUGH = 1000;
-
-/** What all partitions of a stream share. */
-export interface StreamParts {
-  readonly pipeline: string;
-  readonly discarded: Discarded;
-  readonly steps: readonly PlacedStep[];
-  readonly counts: StepCounts;
-  readonly aroundResult: StepContext['aroundResult'];
-  readonly isErasedKey?: StepContext['isErasedKey'];
-}
 
 export class Run {
   readonly parts: StreamParts;

@@ -11,7 +11,6 @@ import { timeKey, timeOfKey } from 'threadkeeper/plugin';
 import { TimedRows } from '../../../core/events/operators/cell-rows.ts';
 import { type Cell, type CellStore, opened } from '../../../core/events/operators/cells.ts';
 import { DUE_MAX, type TimedEntry, TimeIndex, type Timer } from '../../../core/events/operators/time-index.ts';
-import { END_OF_TIME_MS, FIRST_MS } from '../../../core/events/operators/timed-cells.ts';
 
 export type Side = 'left' | 'right';
 
@@ -71,6 +70,8 @@ export interface Layout {
 }
 
 const PEEK_MAX = 32;
+/** Later than any date. */
+const LAST_MS = 8e15;
 const SEPARATOR = '\u0000';
 const AFTER = '\u0001';
 const EXPIRIES = new TimeIndex({ prefix: `x${SEPARATOR}` });
@@ -120,7 +121,7 @@ export class SingleValues<Payload> implements JoinValues<Payload> {
   #hasOlder({ side, key, timeMs }: Arrival<Payload>): boolean {
     const [own, other] = side === 'left' ? [this.#rows.left, this.#rows.right] : [this.#rows.right, this.#rows.left];
     const untilMs = Math.round(timeMs) - 1;
-    return other.between(key, FIRST_MS, untilMs, 1).length > 0 || own.between(key, FIRST_MS, untilMs, 1).length > 0;
+    return other.between(key, -Infinity, untilMs, 1).length > 0 || own.between(key, -Infinity, untilMs, 1).length > 0;
   }
 
   /** Values of one key and time need an entry each, because the index bounds how many expire at once. */
@@ -133,8 +134,8 @@ export class SingleValues<Payload> implements JoinValues<Payload> {
 
   /** Call it once a value of the key has expired. */
   #listOldest(key: string): void {
-    const left = this.#rows.left.between(key, FIRST_MS, END_OF_TIME_MS, 2);
-    const right = this.#rows.right.between(key, FIRST_MS, END_OF_TIME_MS, 2);
+    const left = this.#rows.left.between(key, -Infinity, LAST_MS, 2);
+    const right = this.#rows.right.between(key, -Infinity, LAST_MS, 2);
     const timeMs = Math.min(left[0]?.timeMs ?? Infinity, right[0]?.timeMs ?? Infinity);
     if (left[0]?.timeMs === timeMs && left[1]?.timeMs !== timeMs) this.#list('left', left[0]);
     if (right[0]?.timeMs === timeMs && right[1]?.timeMs !== timeMs) this.#list('right', right[0]);
@@ -165,7 +166,9 @@ export class SingleValues<Payload> implements JoinValues<Payload> {
   }
 
   ofKey(side: Side, key: string, max: number): readonly Waiting<Payload>[] {
-    return this.#within({ side, key, fromMs: -Infinity, toMs: 8e15 }, max).map((cell) => this.#waitingIn(side, cell));
+    return this.#within({ side, key, fromMs: -Infinity, toMs: LAST_MS }, max).map((cell) =>
+      this.#waitingIn(side, cell),
+    );
   }
 
   get firstMs(): number {
@@ -188,7 +191,7 @@ export class SingleValues<Payload> implements JoinValues<Payload> {
     let count = 0;
     for (const key of new Set(listed.map(({ rest }) => keyAt(rest))))
       for (const rows of Object.values(this.#rows))
-        if (count < max) count += rows.between(key, FIRST_MS, lastMs, max - count).length;
+        if (count < max) count += rows.between(key, -Infinity, lastMs, max - count).length;
     // A key with a `\0` has no rows.
     return Math.max(count, listed.length);
   }
