@@ -72,23 +72,18 @@ function readDay(bytes: Uint8Array, from: number): void {
   lastDay.startMs = USUAL_DATE.test(date) ? Date.parse(`${date}00:00:00.000Z`) : Number.NaN;
 }
 
-/** The times of a stream differ, but most share their second with the one before. */
-let lastSecond = { startMs: Number.NaN, text: '' };
+/** The times of a stream differ, but most share their day with the one before. */
+let [textDay, dayText] = [Number.NaN, ''];
+const TWO_DIGITS = Array.from({ length: 60 }, (_, value) => String(value).padStart(2, '0'));
 
 function textOf(timeMs: number): string {
   const ms = Math.min(Math.max(Math.floor(timeMs), OLDEST_MS), NEWEST_MS);
-  const startMs = 1000 * Math.floor(ms / 1000);
-  if (startMs !== lastSecond.startMs) lastSecond = { startMs, text: secondOf(startMs) };
-  return `${lastSecond.text}.${String(ms - startMs).padStart(3, '0')}Z`;
-}
-
-function secondOf(ms: number): string {
   const days = Math.floor(ms / DAY_MS);
+  if (days !== textDay) [textDay, dayText] = [days, `${dateOf(days)}T`];
   const rest = ms - days * DAY_MS;
-  const hours = twoDigits(Math.floor(rest / 3_600_000));
-  const minutes = twoDigits(Math.floor(rest / 60_000) % 60);
-  const seconds = twoDigits(Math.floor(rest / 1000) % 60);
-  return `${dateOf(days)}T${hours}:${minutes}:${seconds}`;
+  const seconds = Math.floor(rest / 1000);
+  const time = `${TWO_DIGITS[Math.floor(seconds / 3600)]}:${TWO_DIGITS[Math.floor(seconds / 60) % 60]}:${TWO_DIGITS[seconds % 60]}`;
+  return dayText + time + (rest % 1000 === 0 ? '.000Z' : `.${String(rest % 1000).padStart(3, '0')}Z`);
 }
 
 /** Years begin in March here, so that the leap day is the last. Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms". */
@@ -103,9 +98,5 @@ function dateOf(daysSince1970: number): string {
   const month = Math.floor((5 * dayOfYear + 2) / 153);
   const day = dayOfYear - Math.floor((153 * month + 2) / 5) + 1;
   const year = yearOfEra + era * 400 + (month >= 10 ? 1 : 0);
-  return `${String(year).padStart(4, '0')}-${twoDigits(month >= 10 ? month - 9 : month + 3)}-${twoDigits(day)}`;
-}
-
-function twoDigits(value: number): string {
-  return value < 10 ? `0${value}` : String(value);
+  return `${String(year).padStart(4, '0')}-${TWO_DIGITS[month >= 10 ? month - 9 : month + 3]}-${TWO_DIGITS[day]}`;
 }

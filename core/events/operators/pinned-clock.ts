@@ -15,6 +15,9 @@ export type StepClock = Pick<EventClock, 'observeValue' | 'atTick' | 'finalMs' |
 /** `heldMs` is missing if it is the later of the other two. */
 type Entry = readonly [newestMs: number, atMs: number, floorMs?: number, heldMs?: number];
 
+/** The last entry for a usual value. All windows of one event share it. */
+let usual: Entry = [NEVER, NEVER];
+
 export const pinnedClock: StepClock = {
   observeValue(state, timeMs, nowMs) {
     const advancedMs = state.limits?.advancedMs ?? NEVER;
@@ -34,8 +37,21 @@ export const pinnedClock: StepClock = {
   progress,
 };
 
+/** `observeValue` for a step that has its cell. The usual value is the newest one, and ahead of its step's time. */
+export function observeIn(cell: Cell, { timeMs }: { timeMs: number }, step: { watermarkMs: number; nowMs: number }) {
+  const { watermarkMs, nowMs } = step;
+  const entry = cell.value as Entry | undefined;
+  const isUsual = entry?.length === 4 && timeMs > entry[0] && timeMs > watermarkMs && watermarkMs > NEVER;
+  if (!isUsual || watermarkMs < Math.max(entry[2] as number, entry[3] as number))
+    return raiseClock(cell, timeMs, watermarkMs, watermarkMs, nowMs);
+  if (usual[0] !== timeMs || usual[1] !== nowMs || usual[2] !== watermarkMs)
+    usual = [timeMs, nowMs, watermarkMs, watermarkMs];
+  cell.set(usual);
+  return watermarkMs;
+}
+
 /** Each of its times only rises. A value raises all three, the last two to its step's time. @returns the time that it has released */
-export function raiseClock(cell: Cell, timeMs: number, toFloorMs: number, toReleasedMs: number, nowMs: number): number {
+function raiseClock(cell: Cell, timeMs: number, toFloorMs: number, toReleasedMs: number, nowMs: number): number {
   const entry = cell.value as Entry | undefined;
   const newestBefore = entry === undefined ? NEVER : entry[0];
   const floorBefore = entry?.[2] ?? NEVER;

@@ -9,21 +9,11 @@ import type { EntryMoves } from '../../../core/events/operators/moved-entries.ts
 import { mergeAccumulators } from './aggregates.ts';
 import { changeIn, type Layout, Reader, type StoredWindow } from './changes.ts';
 import { OPEN } from './due-windows.ts';
-import { CLOSED } from './fixed-windows.ts';
+import { CLOSED, type Entry, entryOf, windowsIn } from './fixed-windows.ts';
 import { movedWindow, originOf, WINDOW_MOVES } from './moves.ts';
 import { Pieces } from './pieces.ts';
-import { ENDS, groupOfSession } from './sessions.ts';
+import { ENDS, groupOfSession, idOf, SESSION, type Session } from './sessions.ts';
 import { SEPARATOR } from './windows.ts';
-
-interface Fixed extends StoredWindow {
-  readonly revision: number;
-  readonly others?: readonly Fixed[];
-}
-
-interface Session extends StoredWindow {
-  readonly startMs: number;
-  readonly lastMs: number;
-}
 
 /** One group in the table that gets all parts. */
 interface Group {
@@ -32,7 +22,6 @@ interface Group {
   readonly reader: Reader;
 }
 
-const SESSION = `s${SEPARATOR}`;
 const TIME_LENGTH = timeKey(0).length;
 
 /** @param layoutIn  the options that a table was written under */
@@ -49,23 +38,21 @@ export function joiningParts(layoutIn: (state: StateStore) => Layout): EntryMove
         { state, key, reader: new Reader(layout, change) },
         movedWindow(entry.value, originOf(entry)),
       ];
-      if (ofFixed !== null) joinFixed(group, name, part as Fixed);
+      if (ofFixed !== null) joinFixed(group, name, part as Entry);
       else joinSession(group, part as Session, layout.session?.gapMs ?? change?.gapMs ?? 0);
     },
   };
 }
 
 /** If one part is still open, so is the window. Its result then has the parts that were emitted too. */
-function joinFixed(group: Group, name: string, part: Fixed): void {
+function joinFixed(group: Group, name: string, part: Entry): void {
   const { state, key, reader } = group;
   const endMs = timeOfKey(name.slice(-key.length - SEPARATOR.length - TIME_LENGTH, -key.length - SEPARATOR.length));
   const [openName, closedName] = [OPEN.nameOf(endMs, key), CLOSED.nameOf(endMs, key)];
-  const [open, closed] = [state.get(openName), state.get(closedName)] as (Fixed | undefined)[];
+  const [open, closed] = [state.get(openName), state.get(closedName)] as (Entry | undefined)[];
   if (open === undefined && closed === undefined) return state.put(name, part);
   // Other time zones or options give windows with the same end, and another start.
-  const windows = [closed, open, part].flatMap((entry) =>
-    entry === undefined ? [] : [...(entry.others ?? []), entry],
-  );
+  const windows = [closed, open, part].flatMap((entry) => (entry === undefined ? [] : windowsIn(entry)));
   const joined = Array.from(
     Map.groupBy(windows, (window) => reader.startOf(window, endMs)),
     ([startMs, parts]) => {
@@ -74,28 +61,29 @@ function joinFixed(group: Group, name: string, part: Fixed): void {
       return reader.labelled({ ...whole(group, parts), revision }, startMs, isPartial);
     },
   );
-  const newest = joined.pop() as Fixed;
   state.delete(closedName);
-  state.put(open === undefined ? name : openName, joined.length === 0 ? newest : { ...newest, others: joined });
+  state.put(open === undefined ? name : openName, entryOf(joined));
 }
 
 function joinSession(group: Group, part: Session, gapMs: number): void {
   const { state, key, reader } = group;
-  const idOf = (startMs: number): string => key + SEPARATOR + timeKey(startMs);
   const touched = state
-    .range(SESSION + key + SEPARATOR, SESSION + idOf(part.lastMs + gapMs))
+    .range(SESSION + key + SEPARATOR, SESSION + idOf(key, part.lastMs + gapMs))
     .filter(([name, stored]) => groupOfSession(name) === key && (stored as Session).lastMs + gapMs > part.startMs)
     .map(([, stored]) => stored as Session);
-  if (touched.length === 0) return state.put(SESSION + idOf(part.startMs), part);
+  if (touched.length === 0) return state.put(SESSION + idOf(key, part.startMs), part);
   const parts = [...touched, part];
   for (const { startMs, lastMs } of parts) {
-    state.delete(SESSION + idOf(startMs));
-    ENDS.delete(state, lastMs + gapMs, idOf(startMs));
+    state.delete(SESSION + idOf(key, startMs));
+    ENDS.delete(state, lastMs + gapMs, idOf(key, startMs));
   }
   const [startMs, lastMs] = [Math.min(...parts.map((one) => one.startMs)), Math.max(...parts.map((one) => one.lastMs))];
   const isPartial = parts.some((one) => reader.isPartial(one, one.startMs, one.startMs));
-  state.put(SESSION + idOf(startMs), reader.labelled({ startMs, lastMs, ...whole(group, parts) }, startMs, isPartial));
-  state.put(ENDS.nameOf(lastMs + gapMs, idOf(startMs)), key);
+  state.put(
+    SESSION + idOf(key, startMs),
+    reader.labelled({ startMs, lastMs, ...whole(group, parts) }, startMs, isPartial),
+  );
+  state.put(ENDS.nameOf(lastMs + gapMs, idOf(key, startMs)), key);
 }
 
 /** It counts the early results of all parts, so that no id comes again. */

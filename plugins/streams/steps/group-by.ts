@@ -193,7 +193,7 @@ class GroupedTable implements Step {
   #emit(node: StepNode, groups: ReadonlySet<string>, times: GroupTimes): void {
     const version = groups.size === 0 ? '' : String(nextNumber(node.state));
     const cells = opened(node.state, groupCells);
-    const results = Array.from(groups, (key) => this.#resultOf(cells, key, times.of(key), version));
+    const results = Array.from(groups, (key) => this.#resultOf(cells, { key, timeMs: times.of(key) }, version));
     times.store();
     for (const result of results) node.result(result);
   }

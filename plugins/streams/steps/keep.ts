@@ -22,7 +22,6 @@ import {
   type Drop,
   type LazyResult,
   NAME_OPTION,
-  type Result,
   SPAN,
   type Step,
   type StepKind,
@@ -34,7 +33,7 @@ import {
 import { storable } from '../stored.ts';
 import { EarlierResults, keyOfEarlierResult } from './earlier-results.ts';
 import { History, keyOfHistoryEntry, spanOf } from './history.ts';
-import { KeptResult, lastingLetterOf } from './kept-result.ts';
+import { type Build, KeptResult, lastingLetterOf } from './kept-result.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
 import { lowestRankAfter, type Origin } from './origin.ts';
 import { objectIn } from './rules.ts';
@@ -127,8 +126,7 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     times?.put(node.state, item.key, null, item.timeMs);
     // `scan` has already checked a draft that it lends.
     const { lent } = item;
-    if (lent !== undefined)
-      return node.leave({ event, topic: null, kept: new KeptDraft(item, lent).keptIn(table, place, undefined) });
+    if (lent !== undefined) return node.leave({ event, topic: null, kept: keptDraft(table, item, lent, place) });
     const value = storable(item.value, 'the value');
     const mayLack = plainTopics !== null && (node.state.limits.missed ?? node.state.outdatedMs) !== undefined;
     const own = mayLack ? markedIfReplaced(item, plainTopics, node.state) : item;
@@ -204,21 +202,13 @@ class KeptItem implements KeptValue {
   }
 }
 
-/** A total of `scan`, which the key's next values will change in place. */
-class KeptDraft extends KeptResult {
-  readonly partial: boolean;
-  readonly #item: Item;
-  readonly #lent: LentValue;
+const buildDraft: Build<Item, LentValue> = ({ source, detail }) => ({
+  type: 'result',
+  item: source.copy(detail.read()),
+});
 
-  constructor(item: Item, lent: LentValue) {
-    super(item.key, item.timeMs, item.rankMs, lent.charsMax);
-    this.partial = isPartial(item);
-    this.#item = item;
-    this.#lent = lent;
-    if (mayBeTooLarge(lent.charsMax)) lent.expectRead();
-  }
-
-  build(): Result {
-    return { type: 'result', item: this.#item.copy(this.#lent.read()) };
-  }
+function keptDraft(table: string, item: Item, lent: LentValue, place: string): KeptValue {
+  if (mayBeTooLarge(lent.charsMax)) lent.expectRead();
+  const kept = new KeptResult(item, null, lent.charsMax, buildDraft, item, lent).keptIn(table, place, undefined);
+  return isPartial(item) ? Object.assign(kept, { partial: true }) : kept;
 }

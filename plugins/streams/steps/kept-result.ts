@@ -6,38 +6,55 @@ import { type Item, withOwnValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
 import type { LazyResult, Result } from '../step.ts';
 
-/** Each value of a window makes one. So its members are only declared, which saves writing them twice. */
-export abstract class KeptResult implements LazyResult, KeptValue {
+/** Builds a result from what its step has given it. None of that may ever change. */
+export type Build<Source, Detail> = (result: KeptResult<Source, Detail>) => Result;
+
+/** Nearly each value makes one. So it has no closure, and its members are only declared, which saves writing them twice. */
+export class KeptResult<Source, Detail> implements LazyResult, KeptValue {
   declare readonly type: 'lazy';
-  declare readonly window: LazyResult['window'];
   declare readonly key: string;
   declare readonly timeMs: number;
   declare readonly rankMs: number;
   declare readonly charsMax: number;
+  declare readonly window: LazyResult['window'];
+  declare readonly source: Source;
+  declare readonly detail: Detail;
+  declare readonly make: Build<Source, Detail>;
   declare table: string;
   /** Where the redrive of its dead letter continues. Empty until a `keep` has it. */
   declare place: string;
   declare history: HistoryChange | undefined;
 
-  static {
-    Object.assign(KeptResult.prototype, { type: 'lazy', window: null });
-  }
-
-  constructor(key: string, timeMs: number, rankMs: number, charsMax: number) {
+  constructor(
+    { key, timeMs }: Pick<Item, 'key' | 'timeMs'>,
+    window: LazyResult['window'],
+    charsMax: number,
+    make: Build<Source, Detail>,
+    source: Source,
+    detail: Detail,
+  ) {
+    this.type = 'lazy';
     this.key = key;
     this.timeMs = timeMs;
-    this.rankMs = rankMs;
+    this.rankMs = window === null ? timeMs : window.endMs - 1;
     this.charsMax = charsMax;
+    this.window = window;
+    this.make = make;
+    this.source = source;
+    this.detail = detail;
     this.table = '';
     this.place = '';
     this.history = undefined;
   }
 
-  abstract build(): Result;
+  build(): Result {
+    return this.make(this);
+  }
 
   keptIn(table: string, place: string, history: HistoryChange | undefined): KeptValue {
     // Several tables may keep one result.
-    const own: this = this.place === '' ? this : Object.assign(Object.create(Object.getPrototypeOf(this)), this);
+    const own =
+      this.place === '' ? this : new KeptResult(this, this.window, this.charsMax, this.make, this.source, this.detail);
     own.table = table;
     own.place = place;
     own.history = history;

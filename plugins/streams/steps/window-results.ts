@@ -10,7 +10,7 @@ import { LazyResults, type Results, type Span, type WindowResult } from '../../o
 import { type Item, ownItem, withCause } from '../item.ts';
 import { asPartial } from '../partial.ts';
 import type { LazyResult, Result, StepSetup } from '../step.ts';
-import { KeptResult } from './kept-result.ts';
+import { type Build, KeptResult } from './kept-result.ts';
 import { REVISION_ATTRIBUTE } from './window-input.ts';
 
 export const WINDOW_TYPE = 'window';
@@ -18,7 +18,7 @@ export const WINDOW_TYPE = 'window';
 const [FRAME_CHARS, NUMBER_CHARS] = [120, 25];
 
 export class WindowResults {
-  readonly reader: Reader;
+  readonly #reader: Reader;
   /** The fields that are 0 without values. */
   readonly #sums: readonly string[];
   readonly #setup: StepSetup;
@@ -27,7 +27,7 @@ export class WindowResults {
   readonly #measured: readonly NamedRule[];
 
   constructor(reader: Reader, sums: readonly string[], setup: StepSetup) {
-    this.reader = reader;
+    this.#reader = reader;
     this.#sums = sums;
     this.#setup = setup;
     this.#measured = reader.rules.filter(({ rule }) => rule.by !== 'distinct' && rule.by !== 'count');
@@ -40,19 +40,25 @@ export class WindowResults {
   /** The early result of a usual value. */
   early(item: Item, cells: WindowCells, window: StoredWindow): Result | LazyResult {
     const { key } = item;
-    const charsMax = this.reader.mayBeLazy ? this.#charsMaxOf(key, null, window.sum) : Infinity;
-    if (charsMax < Infinity) return new EarlyResult(item, charsMax, cells, window, this);
-    return this.of(earlyResultOf(window, key, cells, this.reader), item.timeMs);
+    const charsMax = this.#reader.mayBeLazy ? this.#charsMaxOf(key, null, window.sum) : Infinity;
+    if (charsMax < Infinity) return new KeptResult(item, cells.span, charsMax, this.#buildUsual, window, cells.state);
+    return this.of(earlyResultOf(window, key, cells, this.#reader), item);
   }
 
   /** Any result that a value has led to. */
-  of(result: WindowResult, timeMs: number): Result | LazyResult {
+  of(result: WindowResult, item: Item): Result | LazyResult {
     const { key, results, early } = result;
-    if (early === undefined || result.isPartial) return this.build(result, timeMs);
+    if (early === undefined || result.isPartial) return this.build(result, item.timeMs);
     const isLazy = results instanceof LazyResults;
     const charsMax = isLazy ? this.#charsMaxOf(key, null, results.sum) : this.#charsMaxOf(key, results, {});
-    return charsMax === Infinity ? this.build(result, timeMs) : new UnbuiltResult(result, timeMs, charsMax, this);
+    if (charsMax === Infinity) return this.build(result, item.timeMs);
+    return new KeptResult(item, result, charsMax, this.#buildOther, result, null);
   }
+
+  readonly #buildUsual: Build<StoredWindow, StateStore> = ({ key, timeMs, window, source, detail: state }) =>
+    this.build(earlyResultOf(source, key, { state, span: window as Span }, this.#reader), timeMs);
+
+  readonly #buildOther: Build<WindowResult, null> = ({ source, timeMs }) => this.build(source, timeMs);
 
   /** At least the length of a result's JSON. Infinity if it cannot be lazy, as when a sum has overflown, and `keep` will refuse it. */
   #charsMaxOf(key: string, results: Results | null, sum: Accumulator): number {
@@ -84,48 +90,5 @@ export class WindowResults {
     const item = ownItem(context, WINDOW_TYPE, { value, key, timeMs, id: idOf(result, context.round) }, endMs - 1);
     const own = isAmended ? withCause(item, { ...item.cause, [REVISION_ATTRIBUTE]: revision }) : item;
     return { type: 'result', item: isPartial ? asPartial(own) : own, canWait: isFinal };
-  }
-}
-
-/** It has only its window as that was stored, which never changes. */
-class EarlyResult extends KeptResult {
-  declare readonly window: Span;
-  declare readonly stored: StoredWindow;
-  declare readonly state: StateStore;
-  declare readonly maker: WindowResults;
-
-  constructor(
-    { key, timeMs }: Item,
-    charsMax: number,
-    { state, span }: WindowCells,
-    stored: StoredWindow,
-    maker: WindowResults,
-  ) {
-    super(key, timeMs, span.endMs - 1, charsMax);
-    this.window = span;
-    this.stored = stored;
-    this.state = state;
-    this.maker = maker;
-  }
-
-  build(): Result {
-    const { key, stored, state, window: span, maker } = this;
-    return maker.build(earlyResultOf(stored, key, { state, span }, maker.reader), this.timeMs);
-  }
-}
-
-/** The same for a value that is not usual. */
-class UnbuiltResult extends KeptResult {
-  override readonly window: WindowResult;
-  readonly maker: WindowResults;
-
-  constructor(result: WindowResult, timeMs: number, charsMax: number, maker: WindowResults) {
-    super(result.key, timeMs, result.endMs - 1, charsMax);
-    this.window = result;
-    this.maker = maker;
-  }
-
-  build(): Result {
-    return this.maker.build(this.window, this.timeMs);
   }
 }
