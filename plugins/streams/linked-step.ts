@@ -40,6 +40,7 @@ import {
   type Result,
   type Step,
   type StepNode,
+  type StepOutlook,
   type StepState,
 } from './step.ts';
 import { putWaiting, WAITING } from './steps/waiting.ts';
@@ -115,7 +116,10 @@ export class LinkedStep implements StepNode {
     if (this.isTidying) this.#run.scope.tickAgain?.();
   };
 
-  /** From its outlook, as `Run` has last read that. */
+  /** As of the last `look`, which was at this count of its state's changes. */
+  outlook: StepOutlook | null = null;
+  version = -1;
+  isByNames = false;
   dueMs = Infinity;
   pendingMs = Infinity;
   /** The earliest time that the steps before it may still emit: now, and before this event or tick. */
@@ -179,6 +183,17 @@ export class LinkedStep implements StepNode {
   #isDeletion(item: Item, side: number): boolean {
     const { kind, routes } = this.node;
     return this.leavesFor === null && kind !== 'mapAsync' && isDeletion(item, routes[side] as Routes);
+  }
+
+  look(): void {
+    const { counters } = this.state;
+    const outlook = this.step.outlook?.(this.state) ?? null;
+    this.outlook = outlook;
+    this.isByNames = outlook?.isByNames === true;
+    this.version = this.isByNames ? counters.headChanges : counters.changes;
+    // With `??`, V8 would allocate each number.
+    this.dueMs = outlook === null ? Infinity : outlook.dueMs;
+    this.pendingMs = outlook === null ? Infinity : outlook.pending.timeMs;
   }
 
   /** Sets the step's scope. Earlier steps that still have values may hold its time back. */

@@ -36,6 +36,7 @@ export function placedSteps(graph: Graph, context: StepContext): readonly Placed
       context: contextOfStep(node.name, context),
       discarded,
       isOnlyKept: node.consumers.every(({ at }) => nodes[at]?.kind === 'keep'),
+      isMerged: graph.isMerged,
       isKeptLater: node.isKeptLater,
       keeping: node.keeping,
       rowsAheadMs: passesRowsOn(graph, node) ? clock?.aheadMs : undefined,

@@ -168,14 +168,8 @@ export class Run {
     let firstMs = Infinity;
     for (let at = 0; at < this.#timed.length; at += 1) {
       const linked = this.#timed[at] as LinkedStep;
-      const { step, state } = linked;
-      const { known, counters } = state;
-      if (known.version !== (known.outlook?.isByNames === true ? counters.headChanges : counters.changes)) {
-        known.outlook = step.outlook?.(state) ?? null;
-        known.version = known.outlook?.isByNames === true ? counters.headChanges : counters.changes;
-      }
-      linked.dueMs = known.outlook?.dueMs ?? Infinity;
-      linked.pendingMs = known.outlook?.pending.timeMs ?? Infinity;
+      const { counters } = linked.state;
+      if (linked.version !== (linked.isByNames ? counters.headChanges : counters.changes)) linked.look();
       if (linked.dueMs < firstMs) firstMs = linked.dueMs;
     }
     return firstMs;
@@ -196,7 +190,10 @@ export class Run {
   #beginLimits(): void {
     this.look();
     this.setLimits();
-    for (const linked of this.#held) linked.firstLimitMs = linked.limitMs;
+    for (let at = 0; at < this.#held.length; at += 1) {
+      const linked = this.#held[at] as LinkedStep;
+      linked.firstLimitMs = linked.limitMs;
+    }
   }
 
   /** Does what is due at this time. @returns whether more is due */

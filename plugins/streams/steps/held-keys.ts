@@ -66,7 +66,8 @@ export class HeldKeys implements KeyHolder {
     this.#keys.delete(key);
     this.#fronts.clear();
     // The step's outlook changes, although its state does not.
-    this.#state.known.version = -1;
+    this.#state.counters.changes += 1;
+    this.#state.counters.headChanges += 1;
   }
 
   /** The oldest entry of the table that belongs to no held key. */

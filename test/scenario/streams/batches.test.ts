@@ -140,6 +140,22 @@ t('a batch builds one early result for each key and window that only keep gets, 
   assert.match((await stepsOf(topology, 'sums')).slice(1).join(), /^window 90 90,\S+ 90 90$/);
 });
 
+t('two tables keep the same lazy results, and only one of them has a history', async () => {
+  const topology = await open(
+    definePipeline('sums', (from) => {
+      const sums = from(numbers).window(TEN_SECONDS, { early: true }).aggregate(SUM);
+      return [sums.keep({ name: 'all', historyMs: 1e6 }), sums.keep({ name: 'latest' })];
+    }),
+  );
+  await topology.publish(numbers, [at(1, 'a', 1), at(2, 'a', 2)]);
+  const kept = await Promise.all(['all', 'latest'].map((table) => topology.stateOf(`sums/${table}`, 'a')));
+  assert.equal(
+    kept.map((one) => (one as { sum: number } | undefined)?.sum),
+    [3, 3],
+  );
+  assert.equal(await topology.historyOf('sums/all', 'a'), [kept[0]]);
+});
+
 t('one batch keeps and counts the same as a batch for each value', async () => {
   const topology = await open(tablesOf());
   await topology.publish(numbers, VALUES);
