@@ -133,16 +133,18 @@ export function withMissed<List extends StepList>(
   { latestMs, readers = [], after }: Wiring & Pick<Deploy, 'latestMs'>,
 ): List {
   const kept = new KeptSteps(list, { stored: list, ...(after && { after }) });
-  const sources = readers.flatMap(({ name, topic }) => (topic === missed.topic ? name : []));
-  const outdated = kept.steps.filter(({ name }) => kept.follows(name, sources));
+  const sources = missed.steps ?? readers.flatMap(({ name, topic }) => (topic === missed.topic ? name : []));
+  const outdated = kept.steps.filter(({ name }) => sources.includes(name) || kept.follows(name, sources));
   const marked = (step: ShapedStep) => withOutdated(step, kept.untilMsOf(step.name, outdated, missed.untilMs));
   const tables = latestMs === -Infinity ? [] : kept.tables.filter((name) => kept.follows(name, sources));
   const unmarked = tables.map((name) => [name, kept.untilMsOf(name, outdated, latestMs)] as const);
+  // A backlog may meet one gap after the other.
+  const others = (list.unmarked ?? []).filter(([name, ms]) => !unmarked.some((one) => one[0] === name && one[1] >= ms));
   return {
     ...list,
     steps: list.steps.map((step) => (outdated.includes(step) ? marked(step) : step)),
     missed: joinedMissed([...(list.missed ?? []), missed]),
-    ...(unmarked.length > 0 && { unmarked: [...(list.unmarked ?? []), ...unmarked] }),
+    ...(unmarked.length > 0 && { unmarked: [...others, ...unmarked] }),
   };
 }
 

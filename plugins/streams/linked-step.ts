@@ -107,7 +107,6 @@ export class LinkedStep implements StepNode {
   partition = 0;
   nowMs = Number.NaN;
   watermarkMs = -Infinity;
-  earlierMs = -Infinity;
   /** The stream's clock counts the idle time. */
   readonly runningMs = 0;
   /** Otherwise `Run` sees for itself what is left. */
@@ -201,8 +200,9 @@ export class LinkedStep implements StepNode {
     const run = this.#run;
     this.#side = side;
     if (!this.hasState) return;
-    this.watermarkMs = Math.min(run.watermarkMs, this.limitMs);
-    this.earlierMs = Math.min(run.watermarkMs, run.firstWatermarkMs, this.firstLimitMs);
+    // A late value that waits in an earlier step takes back no time, or a tick would decide whether it is late here.
+    const earlierMs = Math.min(run.firstWatermarkMs, this.firstLimitMs);
+    this.watermarkMs = Math.min(run.watermarkMs, Math.max(this.limitMs, earlierMs));
   }
 
   /**

@@ -77,6 +77,8 @@ export function plainTopicsOf({ parents }: Pick<EarlierStep, 'parents'>): readon
 /** A value of such a table, with the mark if an event that it has missed may have replaced it (E970). */
 export function markedIfReplaced(item: Item, topics: readonly string[], { limits, outdatedMs }: StepState): Item {
   const isBefore = (untilMs = -Infinity): boolean => item.timeMs <= untilMs;
-  const mayBeReplaced = limits.missed?.some(({ topic, untilMs }) => topics.includes(topic) && isBefore(untilMs));
+  const mayBeReplaced = limits.lacked?.some(
+    ({ topic, untilMs, steps }) => steps === undefined && topics.includes(topic) && isBefore(untilMs),
+  );
   return mayBeReplaced || isBefore(outdatedMs) ? asPartial(item) : item;
 }

@@ -210,7 +210,6 @@ export class Run {
       this.watermarkMs = Math.max(this.watermarkMs, dueMs);
       linked.enter(0);
       linked.watermarkMs = dueMs;
-      linked.earlierMs = dueMs;
       this.#takeDue(linked);
       taken += Math.max(1, linked.given - given);
     }

@@ -300,7 +300,8 @@ export class ModelTopic implements Propagator {
     const [start, end] = [Math.max(from, this.clean(partition)), this.highWater(partition)];
     // `flatMap` skips holes.
     const events = this.disk[partition]?.slice(start, end).flatMap((event, at) => ({ offset: start + at, event }));
-    if (from < end) yield { events: events ?? [], next: end, end };
+    const hasGaps = (events?.length ?? 0) < end - start;
+    if (from < end) yield { events: events ?? [], next: end, end, ...(hasGaps && { hasGaps }) };
   }
 
   /** @throws Error for a second member of a group */
@@ -529,7 +530,10 @@ export class ModelSubscription implements Subscription {
         const offset = this.#next[partition] ?? 0;
         this.#next[partition] = offset + 1;
         const event = entries[offset];
-        if (event === undefined) holes.push([offset, offset + 1]);
+        if (event === undefined) {
+          holes.push([offset, offset + 1]);
+          this.#removed.add({ topic: this.#topic.topic, partition, from: offset, end: offset + 1, isThinned: true });
+        }
         if (event === undefined || isAhead(place, offset)) continue;
         const assignment = this.#assignments.get(partition);
         taken.push({ topic: this.#topic.topic, partition, offset, key: keyOf(event), event, assignment });

@@ -123,9 +123,12 @@ function* problemsOf(
   { report, hasFailed, polls }: Filled,
   sights: readonly Sights[],
 ): Generator<string> {
-  const { tables = [], steps = [], failed = 0 } = typeof report === 'string' ? {} : report;
+  const { tables = [], steps = [], failed = 0, warnings = [] } = typeof report === 'string' ? {} : report;
   if (hasFailed !== failed > 0) yield `it has counted ${failed} failures`;
-  if (typeof report !== 'string' && !tables.includes(change.target) && tables.length < change.tables.length)
+  // The stream's name stands for all its tables. One that is refused does not hold up the others.
+  const wanted = change.target === change.name ? change.tables.map(({ name }) => name) : [change.target];
+  const leftOut = warnings.flatMap((text) => /^it leaves out (.*?): /.exec(text)?.[1]?.split(', ') ?? []);
+  if (typeof report !== 'string' && !wanted.every((name) => tables.includes(name) || leftOut.includes(name)))
     yield `it has covered only ${tables}`;
   // Up to the switch, all outputs come from the old state.
   const replacedAt = (moment: number) => (moment === 0 && !advancesFirst(change) ? [] : steps);

@@ -4,6 +4,9 @@
  */
 
 import type { IntendedChange } from './intended-change.ts';
+import type { Observation } from './oracle/observations.ts';
+import type { Definition } from './oracle/plan.ts';
+import type { Seen } from './oracle/tolerances.ts';
 
 export const INTENDED_CHANGES: readonly IntendedChange[] = [
   {
@@ -39,16 +42,7 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
   },
   {
     change: 'An old value gets `null` instead of a dead letter',
-    oracle: [
-      {
-        // A drawn `historyMs` is longer than the story, so only the default lets a value be that old.
-        where: ({ steps }) =>
-          steps.some(({ calls }) =>
-            calls.some(([name, , options]) => name === 'lookup' && !Object.hasOwn(options as object, 'historyMs')),
-          ),
-        fields: 'all',
-      },
-    ],
+    oracle: [{ where: () => true, since: firstOldValue, fields: 'all' }],
   },
   {
     change: 'only if a closed session may lack it',
@@ -65,3 +59,22 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     ],
   },
 ];
+
+/**
+ * The first move in which a `lookup` has passed on values that the release has refused as late, and that had no row.
+ * A drawn `historyMs` is longer than the story, so only the default lets a value be that old.
+ */
+function firstOldValue({ steps }: Definition, { release, change }: Seen): number {
+  const lookups = steps.flatMap(({ calls }) => calls.filter(([method]) => method === 'lookup'));
+  const options = lookups.map(([, , one]) => one as { name?: string; historyMs?: number });
+  const names = options.flatMap(({ name = 'lookup', historyMs }) => (historyMs === undefined ? name : []));
+  const isOfLookup = ({ kind, subject }: Observation): boolean =>
+    kind === 'step count' && names.some((name) => subject === `of ${name}` || subject.startsWith(`of ${name}-`));
+  const rise = (move: number, subject: string, field: string): number => {
+    const isIt = (one: Observation): boolean => one.move === move && one.subject === subject;
+    return Number(change.find(isIt)?.fields[field] ?? 0) - Number(release.find(isIt)?.fields[field] ?? 0);
+  };
+  const hasParted = ({ move, subject }: Observation): boolean =>
+    rise(move, subject, 'late') < 0 && rise(move, 'in status', 'withoutRow') > 0;
+  return Math.min(...release.filter((one) => isOfLookup(one) && hasParted(one)).map(({ move }) => move));
+}

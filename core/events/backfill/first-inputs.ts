@@ -1,6 +1,7 @@
 /**
- * What a definition's own commits cannot record about its inputs (E772): which topics are moved copies of them, and which have been
- * compacted. For state that is older than its record, this note is also the only sign that an input was replaced.
+ * What a definition's own commits cannot record about its inputs (E772): which topics are moved copies of them, which have been
+ * compacted, and which get transactions. For state that is older than its record, this note is also the only sign that an input was
+ * replaced.
  */
 
 import { propertiesOf } from '../../kit/properties.ts';
@@ -12,6 +13,8 @@ export interface FirstInputs {
   readonly ids: readonly (readonly [topic: string, id: string])[];
   /** The inputs that have been compacted. A later change of their settings brings no event back. */
   readonly compacted: readonly string[];
+  /** By input: whether it has ever been seen with the marker of a transaction. One that was always empty is absent. */
+  readonly markers?: Readonly<Record<string, boolean>>;
 }
 
 export const NOTHING_NOTED: FirstInputs = { round: '', ids: [], compacted: [] };
@@ -21,16 +24,28 @@ export function firstInputsPath(storedName: string): string {
 }
 
 export function firstInputsIn(json: unknown): FirstInputs {
-  const { round, ids, compacted } = propertiesOf(json);
+  const { round, ids, compacted, markers } = propertiesOf(json);
   if (typeof round !== 'string' || !Array.isArray(ids)) return NOTHING_NOTED;
-  return { round, ids, compacted: Array.isArray(compacted) ? compacted : [] };
+  return {
+    round,
+    ids,
+    compacted: Array.isArray(compacted) ? compacted : [],
+    markers: { ...(markers as FirstInputs['markers']) },
+  };
 }
 
 /** Adds the inputs that the note lacks. A process that is still in an earlier round changes nothing. */
 export function withInputs(noted: FirstInputs, now: FirstInputs): FirstInputs {
   if (noted.round !== now.round) return noted.round > now.round ? noted : now;
   const added = now.ids.filter(([topic]) => !noted.ids.some(([known]) => known === topic));
-  return { ...noted, ids: [...noted.ids, ...added], compacted: [...new Set([...noted.compacted, ...now.compacted])] };
+  const compacted = [...new Set([...noted.compacted, ...now.compacted])];
+  const seen = Object.entries(now.markers ?? {}).filter(([topic]) => noted.markers?.[topic] !== true);
+  return {
+    ...noted,
+    ids: [...noted.ids, ...added],
+    compacted,
+    markers: { ...noted.markers, ...Object.fromEntries(seen) },
+  };
 }
 
 export function withCopy(noted: FirstInputs, sourceId: string, copyId: string): FirstInputs {

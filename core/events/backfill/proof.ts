@@ -70,6 +70,8 @@ export interface Cutoff {
   readonly keepsBeforeMs: number;
   readonly lacksEvents: boolean;
   readonly losses: readonly Loss[];
+  /** Those of the losses that no step has ever had. */
+  readonly missed: readonly MissedEvents[];
 }
 
 const ALWAYS: readonly TimeSpan[] = [[-Infinity, Infinity]];
@@ -80,9 +82,9 @@ export function cutoffOf(facts: BackfillFacts): Cutoff | null {
   const unrecorded = unrecordedLossesOf(facts);
   const isInBranch = ({ topic, steps }: Loss): boolean =>
     inputsIn(branch.running).includes(topic) || branch.running.some(({ name }) => steps.includes(name));
-  const losses = [...lossesIn(facts.records, facts.inputs), ...unrecorded, ...facts.missed.map(lossOf)].filter(
-    isInBranch,
-  );
+  // A compacted input has its own rules.
+  const missed = facts.missed.filter(({ steps }) => steps === undefined);
+  const losses = [...lossesIn(facts.records, facts.inputs), ...unrecorded, ...missed.map(lossOf)].filter(isInBranch);
   const added = branch.running.flatMap(({ name }) => (losses.some(({ steps }) => steps.includes(name)) ? [] : name));
   const spread = spreadOf(branch, losses, added);
   const tables = new Map<string, TableProof>();
@@ -101,6 +103,7 @@ export function cutoffOf(facts: BackfillFacts): Cutoff | null {
     keepsBeforeMs: fromMs ?? -Infinity,
     lacksEvents: losses.length > 0,
     losses,
+    missed,
   };
 }
 

@@ -5,13 +5,15 @@
  * never stored. Each member has one writer.
  */
 
-/** Events that retention has removed before a stream read them. */
+/** Events that retention or compaction has removed before a stream read them. */
 export interface MissedEvents {
   readonly topic: string;
   /** None of them has a later event time. */
   readonly untilMs: number;
   /** They were gone before the stream began to read the topic. */
   readonly isStart?: true;
+  /** After compaction: the steps that need more than each key's last event. Absent if all steps lack them. */
+  readonly steps?: readonly string[];
 }
 
 export interface TimeLimits {
@@ -35,8 +37,10 @@ export interface TimeLimits {
   writtenMs: number;
   /** For a definition that merges: the `storedMs` of the latest event's `Origin`. No clock goes by it. */
   inputStoredMs: number | null;
-  /** For a stream: the events that retention has removed before it read them. */
+  /** For a stream: the gaps in its inputs that this process knows. */
   missed: readonly MissedEvents[] | undefined;
+  /** Those that its list of steps has noted, also before a restart. The steps write it, or their backfill. */
+  lacked?: readonly MissedEvents[] | undefined;
 }
 
 export function noLimits(): TimeLimits {

@@ -1,5 +1,7 @@
 /** Adds up what retention has removed before a pipeline read it. */
 
+import { mayHaveJump } from '../records/restore-offset.ts';
+
 /** A loss cannot be seen any other way, so it has to outlast a night. If you change this, also change its text in kinds.ts. */
 const SHOWN_MS = 86_400_000;
 
@@ -9,6 +11,8 @@ export interface RemovedRange {
   readonly partition: number;
   readonly from: number;
   readonly end: number;
+  /** Only some of its records are gone, as after compaction or an erase. */
+  readonly isThinned?: true;
 }
 
 export interface RetentionLoss {
@@ -22,19 +26,26 @@ export interface RetentionLoss {
 }
 
 /** The offset of an idle reader may stand before the marker of the last transaction, which is no event. */
-function mayHaveEvents({ from, end }: RemovedRange): boolean {
+export function mayHaveEvents({ from, end }: RemovedRange): boolean {
   return end - from > 1;
+}
+
+function isAlike(one: RemovedRange, other: RemovedRange): boolean {
+  if (one.partition !== other.partition || one.isThinned !== other.isThinned) return false;
+  return one.isThinned === true || mayHaveEvents(one) === mayHaveEvents(other);
 }
 
 /** Keeps a reader's gaps until someone takes them. Bound: one range for each partition, which may then cover offsets that were read. */
 export class SkippedRanges {
   readonly #ranges = new Map<number, RemovedRange>();
-  /** The last one of each partition that may have had events, also if it is taken. */
+  /** The last one of each partition and kind, also if it is taken. */
   latest: readonly RemovedRange[] = [];
 
   add(range: RemovedRange): void {
-    if (mayHaveEvents(range))
-      this.latest = [...this.latest.filter(({ partition }) => partition !== range.partition), range];
+    if (range.isThinned && mayHaveJump(range.from, range.end)) return;
+    this.latest = [...this.latest.filter((one) => !isAlike(one, range)), range];
+    // To most readers, compaction is no loss.
+    if (range.isThinned) return;
     const from = Math.min(range.from, this.#ranges.get(range.partition)?.from ?? Infinity);
     this.#ranges.set(range.partition, { ...range, from });
   }

@@ -10,6 +10,11 @@ const BLIND_JUMP = 10_000_000_000;
 /** Leaves room below 2^53. */
 const OFFSET_MAX = 8e15;
 
+/** Whether a restore may have skipped offsets of this range. */
+export function mayHaveJump(from: number, end: number): boolean {
+  return end >= BLIND_JUMP && end - from >= JUMP_MIN;
+}
+
 /** @param used  the highest offset that is known to be used or reserved */
 export function offsetAfterRestore(used: number, nowMs: number): number {
   const byTime = Math.floor(nowMs) * 1000;

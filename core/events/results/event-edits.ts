@@ -3,6 +3,7 @@
 import { propertiesOf } from '../../kit/properties.ts';
 import type { DeadLetter } from '../contracts.ts';
 import { type CloudEvent, keyOf } from '../envelope/envelope.ts';
+import { partitionOfKey } from '../envelope/partitioner.ts';
 import type { InputPosition } from '../groups/merge-position.ts';
 import { redrivenEvent } from './redrive.ts';
 
@@ -43,7 +44,16 @@ export class EventEdits {
 
   /** @returns the same event if nobody has edited it */
   of(stored: CloudEvent, topic: string | undefined): CloudEvent {
-    const isOwn = ({ source, end }: EventEdit): boolean => source === stored.source && end.topic === topic;
-    return this.#byId.get(stored.id)?.find(isOwn)?.event ?? stored;
+    return this.find(stored, topic)?.event ?? stored;
   }
+
+  find(stored: CloudEvent, topic: string | undefined): EventEdit | undefined {
+    return this.#byId.get(stored.id)?.find(({ source, end }) => source === stored.source && end.topic === topic);
+  }
+}
+
+/** Whether the edit has given an event of this partition a key of another one. */
+export function leavesPartition({ key, event, end }: EventEdit, partition: number): boolean {
+  const newKey = keyOf(event);
+  return newKey !== null && newKey !== key && partitionOfKey(newKey, end.offsets.length) !== partition;
 }

@@ -184,7 +184,7 @@ export function readCommitted(
 type ReadablePartition = Pick<fetchV17.FetchResponsePartition, 'partitionIndex' | 'records' | 'abortedTransactions'>;
 
 /** The committed events of what was read. */
-export function eventsIn(topic: string, { partition, from, batches, next }: ReadBatches): ReadEvents {
+export function eventsIn(topic: string, { partition, from, batches, next, hasGaps }: ReadBatches): ReadEvents {
   const events = batches.flatMap(({ batch, isAborted }) => {
     if (isAborted) return [];
     return batch.records.flatMap((record) => {
@@ -202,7 +202,7 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
       return [{ offset, event, timeMs, bytes: recordBytes(record) }];
     });
   });
-  return { partition, from, events, next };
+  return { partition, from, events, next, ...(hasGaps && { hasGaps }) };
 }
 
 type OffsetPlace = 'start' | 'end' | 'written end' | { readonly timeMs: number };

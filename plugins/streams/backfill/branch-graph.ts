@@ -31,6 +31,7 @@ export function branchGraphOf(graph: Graph, { branch, cutoff, leavesOut }: Wante
   });
   const sources = graph.sources.filter(({ at }) => runs(at));
   const prepare = (table: StateTable): void => {
+    table.limits.lacked = cutoff?.missed;
     for (const node of nodes) {
       const lost = cutoff?.lostInput.get(node.name) ?? [];
       const state = stateOf(node, table);
@@ -81,7 +82,9 @@ function gateBefore(table: StepFacts, { graph }: Branch, cutoff: Cutoff): Step {
   const earlier = graph.upTo(graph.inputsOf(table));
   const hasWindows = earlier.some(({ kind }) => kind === 'window');
   // Without such a step, a value comes from one event. Its rank then decides (new-values.ts).
-  const lost = earlier.some(({ past }) => (past?.reachMs ?? 0) > 0) ? (cutoff.lost.get(table.name) ?? []) : [];
+  const mixesEvents = earlier.some(({ past }) => (past?.reachMs ?? 0) > 0);
+  // What only the table has had, through an earlier chain, is missing from no result.
+  const lost = mixesEvents ? graph.inputsOf(table).flatMap(({ name }) => cutoff.lost.get(name) ?? []) : [];
   const passes = (item: Item): boolean => {
     const span = hasWindows ? spanOfId(item.id) : null;
     if (isPartial(item)) return true;

@@ -128,7 +128,7 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     const { lent } = item;
     if (lent !== undefined) return node.leave({ event, topic: null, kept: keptDraft(table, item, lent, place) });
     const value = storable(item.value, 'the value');
-    const mayLack = plainTopics !== null && (node.state.limits.missed ?? node.state.outdatedMs) !== undefined;
+    const mayLack = plainTopics !== null && (node.state.limits.lacked ?? node.state.outdatedMs) !== undefined;
     const own = mayLack ? markedIfReplaced(item, plainTopics, node.state) : item;
     earlier?.add(withValue(own, value), node.state);
     const kept = new KeptItem(table, own, value, place, history?.add(item.key, spanOf(item), node));

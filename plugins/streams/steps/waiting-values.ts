@@ -118,7 +118,6 @@ function withWholeTime(given: Item): Item {
  * A late value goes after the values that would have left before it came, if their target had been there.
  * Only the table can tell, because no key is held after a restart.
  */
-function turnMsOf(timeMs: number, { state, watermarkMs, earlierMs = watermarkMs }: StepScope): number {
-  const reachedMs = Math.max(watermarkMs, earlierMs);
-  return timeMs < reachedMs && WAITING.firstMs(state) <= reachedMs ? Math.floor(reachedMs) : timeMs;
+function turnMsOf(timeMs: number, { state, watermarkMs }: StepScope): number {
+  return timeMs < watermarkMs && WAITING.firstMs(state) <= watermarkMs ? Math.floor(watermarkMs) : timeMs;
 }

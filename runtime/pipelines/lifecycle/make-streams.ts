@@ -14,7 +14,7 @@ import type { Feeders } from '../../streams/feeders/feeders.ts';
 import { PipelineHold } from '../../streams/feeders/hold.ts';
 import { withOutputRules } from '../../streams/feeders/merge-outputs.ts';
 import type { Merges } from '../../streams/feeders/merges.ts';
-import { Corrections, contextWith } from '../../streams/inputs/corrections.ts';
+import { Corrections } from '../../streams/inputs/corrections.ts';
 import { feedSteps } from '../../streams/inputs/feed-steps.ts';
 import { InputsTopic } from '../../streams/inputs/inputs-topic.ts';
 import type { CopyServices } from '../../streams/inputs/old-merged-topic.ts';
@@ -128,9 +128,8 @@ export async function makeStreamRunner(
   const countsLate = services.rounds.countsLate(config.storedName);
   // Only a reprocess reads events again.
   const readsAgain = context.round !== undefined && checked.operators[0]?.recipe.backfill !== undefined;
-  const corrections = readsAgain ? await new Corrections(config, services).read() : { erases: [], edits: [] };
-  const ofCorrections = contextWith(corrections, config.storedName);
-  const own = { ...context, ...ofCorrections, mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };
+  const corrections = readsAgain ? await new Corrections(config, services).follow(intake.store) : null;
+  const own = { ...context, ...corrections?.context(), mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };
   const wanted =
     stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true
       ? (await import('../../streams/threads/step-threads.ts')).threadsFor(
@@ -172,11 +171,14 @@ async function openGaps({ config, operators }: CheckedPipeline, intake: Intake, 
     const pipeline = services.feeders().host.byName.get(config.name);
     return pipeline && services.merges().runOf(pipeline);
   };
+  const { aheadMs, graph } = backfill(isMerged);
   const gaps = new InputGaps({
     ...services,
     config,
     round: services.rounds.of(config.storedName) ?? '',
-    aheadMs: backfill(isMerged).aheadMs,
+    aheadMs,
+    graph,
+    isWritten: (topic) => services.merges().isWritten(topic),
     removed: () => (isMerged ? runOf() : intake.subscription)?.latestRemoved() ?? [],
     signal: services.closing,
   });

@@ -1,8 +1,7 @@
 /** Starts backfills, and shows them in `status`: those that run, those that a crash has interrupted, and those of added tables that cannot run. */
 
 import { inputsIn, tablesIn } from '../../../core/events/backfill/branch.ts';
-import { firstEventsGone } from '../../../core/events/backfill/losses.ts';
-import { joinedMissed, tablesLacking } from '../../../core/events/backfill/missed-events.ts';
+import { causeOfMissed, joinedMissed, tablesLacking } from '../../../core/events/backfill/missed-events.ts';
 import type { BackfillReport } from '../../../core/events/backfill/report.ts';
 import { type StepNotes, unfinishedTables } from '../../../core/events/backfill/step-notes.ts';
 import type { FollowNotices, Remark } from '../../../core/events/notices/remarks.ts';
@@ -86,14 +85,15 @@ export class Backfills {
     return { ...(tables.length > 0 && { unfinishedBackfill: tables }), ...(lacksPast.length > 0 && { lacksPast }) };
   }
 
-  /** The tables of a stream whose input had lost events before it began. */
+  /** The tables of a stream whose input had lost events before it began, or has lost some to compaction. */
   #withoutStart(pipeline: string): readonly LackedPast[] {
-    const noted = this.#notedIn(pipeline, ({ missed }) => missed?.some(({ isStart }) => isStart) === true);
+    const noted = this.#notedIn(pipeline, ({ missed }) => missed?.some(causeOfMissed) === true);
     if (noted === null) return [];
     const nowMs = this.#running.services.seams.clock.now();
     return joinedMissed(noted.partitions.flatMap(({ missed = [] }) => missed)).flatMap((missed) => {
       const tables = tablesIn(tablesLacking(missed, noted.graph, nowMs)).map((one) => tableNameOf(pipeline, one));
-      return missed.isStart && tables.length > 0 ? { tables, cause: firstEventsGone(missed.topic), isGone: true } : [];
+      const cause = causeOfMissed(missed);
+      return cause !== null && tables.length > 0 ? { tables, cause, isGone: true } : [];
     });
   }
 

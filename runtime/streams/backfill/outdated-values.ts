@@ -7,7 +7,7 @@
  */
 
 import type { StepFacts, StepGraph } from '../../../core/events/backfill/branch.ts';
-import { unmarkedTables } from '../../../core/events/backfill/step-notes.ts';
+import { notedAs, unmarkedTables } from '../../../core/events/backfill/step-notes.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { KeptChange } from '../../../core/events/results/kept-changes.ts';
@@ -41,9 +41,12 @@ export async function markChanged(live: LiveDefinition, signal: AbortSignal): Pr
   if (tables.size === 0) return false;
   for (const [table, untilMs] of tables) await markValues(live, { table, untilMs }, signal);
   await live.whileStill((cut) => removeNotes(live, cut), signal);
-  const names = [...tables.keys()].map((table) => tableNameOf(live.name, table));
+  const names = [...tables.keys()].map((table) => tableNameOf(live.name, table)).join(', ');
+  const hasChanged = notedAs('changed', live.recipe.graph.steps, [...lists.values()]).length > 0;
   live.services.seams.log.info(
-    `a step has changed, so the earlier values of ${names.join(', ')} are partial until their backfill is done`,
+    hasChanged
+      ? `a step has changed, so the earlier values of ${names} are partial until their backfill is done`
+      : `events were removed before the stream read them, so the earlier values of ${names} are partial`,
   );
   return true;
 }

@@ -23,7 +23,7 @@ import { sharedAbort } from '../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { contextOf } from '../../pipelines/lifecycle/services.ts';
 import type { MergedEvent } from '../feeders/taken-batch.ts';
-import { contextWith } from '../inputs/corrections.ts';
+import { CurrentCorrections } from '../inputs/corrections.ts';
 import { hasThrown } from '../operators/applier.ts';
 import { ResultRules } from '../operators/bad-results.ts';
 import { type BatchOutput, emptyOutput, encodeKept } from '../operators/batch-output.ts';
@@ -83,12 +83,12 @@ export class Shadow {
   constructor(live: LiveDefinition, { branch, cutoff, edits, corrections }: Plan, options: ShadowOptions) {
     const { config, services } = live;
     const round = services.rounds.of(config.storedName);
-    const { isErasedKey } = contextWith(corrections, config.storedName);
+    const { isErasedKey } = new CurrentCorrections(corrections, config.storedName).context();
     const wanted = { branch, cutoff, leavesOut: options.leavesOut };
     this.#steps = live.recipe.shadowOf(wanted, {
       ...contextOf(config.storedName, config.topic, services),
       ...(round && { round }),
-      ...(isErasedKey && { isErasedKey }),
+      ...(corrections.erases.length > 0 && { isErasedKey }),
       log: SILENT,
       followNotices: () => () => {},
     });

@@ -23,6 +23,7 @@ import { DEFAULT_AHEAD_MS } from '../../../core/hooks/keyed-operators.ts';
 import type { MergedInput, TopicBounds } from '../../../core/hooks/merge-access.ts';
 import { firstStoredMs } from '../../../core/hooks/topic-rewind.ts';
 import { SerialQueues } from '../../../core/kit/serial-queue.ts';
+import type { ScannedChunk } from '../../events/shared/scanned-chunk.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import type { Topic } from '../../pipelines/base/topics/topic.ts';
@@ -47,7 +48,7 @@ interface InputOptions {
   readonly signal: AbortSignal;
 }
 
-interface Piece {
+interface Piece extends Pick<ScannedChunk, 'isGapless' | 'hasGaps'> {
   readonly events: readonly StoredInput[];
   readonly next: number;
 }
@@ -214,6 +215,8 @@ export class MergeInput implements OrderedInput {
       this.#warn(`retention removed offsets ${from} to ${start - 1} of partition ${partition} before they were merged`);
       this.removed.add({ topic: this.name, partition, from, end: start });
     }
+    if (piece.hasGaps === true || piece.isGapless === false)
+      this.removed.add({ topic: this.name, partition, from, end: piece.next, isThinned: true });
     const limit = this.#options.limitOf?.(partition) ?? Infinity;
     const next = Math.max(from, start, Math.min(piece.next, limit));
     const allowed = piece.next > limit ? piece.events.filter(({ offset }) => offset < limit) : piece.events;

@@ -11,7 +11,7 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import type { KeySelection } from '../../../core/events/envelope/key-selection.ts';
-import { erasedKeyCheckOf, type StreamErase } from '../../../core/events/erase/erased-keys.ts';
+import { erasedKeyCheckOf, type IsErasedKey, type StreamErase } from '../../../core/events/erase/erased-keys.ts';
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
@@ -22,6 +22,7 @@ import type { Seams } from '../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
 import { retry } from '../../kit/retry.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
+import type { PipelineStore } from '../../pipelines/base/state/pipeline-store.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 
 const DIGESTS_PER_ERASE = 2000;
@@ -39,6 +40,8 @@ export interface StoredCorrections {
   readonly erases: readonly StreamErase[];
   readonly edits: readonly EventEdit[];
 }
+
+const CURRENT = new WeakMap<PipelineStore, CurrentCorrections>();
 
 export class Corrections {
   readonly #config: PipelineConfig;
@@ -58,16 +61,39 @@ export class Corrections {
     return { erases, edits };
   }
 
-  async onErase(keys: KeySelection): Promise<void> {
+  /** For the steps of a reprocess, which has a store of its own. */
+  async follow(store: PipelineStore): Promise<CurrentCorrections> {
+    const stored = await this.read();
+    return CURRENT.getOrInsertComputed(store, () => new CurrentCorrections(stored, this.#config.storedName));
+  }
+
+  /** Each process tells its own steps, and the leader of the erase stores it. */
+  async onErase(
+    keys: KeySelection,
+    { store, isLeader }: { readonly store: PipelineStore | undefined; readonly isLeader: boolean },
+  ): Promise<void> {
     const isErased = (key: string | null): boolean => key !== null && keys.has(key);
-    await this.#edits.remove(({ key, event }) => isErased(key) || isErased(keyOf(event)));
+    const isOfKeys = ({ key, event }: EventEdit): boolean => isErased(key) || isErased(keyOf(event));
     const { ends, hasEventsBelow } = await this.#inputs();
     const isNeeded = (erase: Pick<StreamErase, 'ends'>): boolean => erase.ends.some(hasEventsBelow);
-    if (!isNeeded({ ends })) return;
+    const erases = isNeeded({ ends }) ? this.#erasesOf(keys, ends) : [];
+    const current = store && CURRENT.get(store);
+    current?.set({
+      erases: [...current.stored.erases, ...erases],
+      edits: current.stored.edits.filter((edit) => !isOfKeys(edit)),
+    });
+    if (!isLeader) return;
+    await this.#edits.remove(isOfKeys);
+    for (const erase of erases) await this.#erases.add(erase, isNeeded);
+  }
+
+  #erasesOf(keys: KeySelection, ends: readonly InputPosition[]): readonly StreamErase[] {
     const erase = { atMs: Math.ceil(this.#services.seams.clock.now()), ends, prefixLength: keys.prefix?.length };
     const all = (keys.prefix === null ? [...keys.listed] : [keys.prefix]).map(digestsFor(this.#config.storedName));
-    for (let at = 0; at < all.length; at += DIGESTS_PER_ERASE)
-      await this.#erases.add({ ...erase, digests: all.slice(at, at + DIGESTS_PER_ERASE) }, isNeeded);
+    return Array.from({ length: Math.ceil(all.length / DIGESTS_PER_ERASE) }, (_, at) => ({
+      ...erase,
+      digests: all.slice(at * DIGESTS_PER_ERASE, (at + 1) * DIGESTS_PER_ERASE),
+    }));
   }
 
   /** Call it before the edited event is sent. @returns a function that takes it back */
@@ -97,15 +123,38 @@ export class Corrections {
   }
 }
 
-/** For the steps of the stream with this stored name. */
-export function contextWith(
-  { erases, edits }: StoredCorrections,
-  name: string,
-): Pick<StepContext, 'isErasedKey' | 'edits'> {
-  return {
-    ...(erases.length > 0 && { isErasedKey: erasedKeyCheckOf(erases, digestsFor(name)) }),
-    ...(edits.length > 0 && { edits: new EventEdits(edits) }),
-  };
+/** What running steps go by. An erase may come while a reprocess still reads. */
+export class CurrentCorrections {
+  stored!: StoredCorrections;
+  readonly listeners = new Set<() => void>();
+  readonly #storedName: string;
+  #isErasedKey: IsErasedKey | null = null;
+  #edits!: EventEdits;
+
+  constructor(stored: StoredCorrections, storedName: string) {
+    this.#storedName = storedName;
+    this.set(stored);
+  }
+
+  set(stored: StoredCorrections): void {
+    const { erases, edits } = stored;
+    this.stored = stored;
+    this.#isErasedKey = erases.length === 0 ? null : erasedKeyCheckOf(erases, digestsFor(this.#storedName));
+    this.#edits = new EventEdits(edits);
+    for (const listener of this.listeners) listener();
+  }
+
+  /** An erase adds no edit, so a stream without any need not ask for each event. */
+  context(): Pick<StepContext, 'edits'> & { readonly isErasedKey: IsErasedKey } {
+    const edits: StepContext['edits'] = {
+      has: (id) => this.#edits.has(id),
+      find: (stored, topic) => this.#edits.find(stored, topic),
+    };
+    return {
+      isErasedKey: (key, value) => this.#isErasedKey?.(key, value) === true,
+      ...(this.stored.edits.length > 0 && { edits }),
+    };
+  }
 }
 
 function digestsFor(storedName: string): (key: string) => string {

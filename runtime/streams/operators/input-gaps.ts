@@ -1,23 +1,28 @@
 /**
- * Tells a stream's steps which events retention has removed before they were read (E970). The steps note that in the commit of the
- * next events, so no later value lacks its mark.
+ * Tells a stream's steps which events retention or compaction has removed before they were read (E970). The steps note that in the
+ * commit of the next events, so no later value lacks its mark.
  *
  * A reader meets a gap by itself, except for the one before its first event. So a znode has what each input lacked when the stream began
  * to read it. A stream that was told where to begin, by `from: 'end'` or by a reprocess, lacks nothing.
  */
 
-import type { MissedEvents } from '../../../core/events/backfill/missed-events.ts';
+import type { StepGraph } from '../../../core/events/backfill/branch.ts';
+import { firstInputsIn, firstInputsPath } from '../../../core/events/backfill/first-inputs.ts';
+import { type MissedEvents, stepsFolding } from '../../../core/events/backfill/missed-events.ts';
+import { readBatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import { setLimits } from '../../../core/events/operators/time-limits.ts';
 import { CATALOG_PATH } from '../../../core/events/plan/catalog.ts';
 import { fieldOf, inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
-import type { RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
+import { mayHaveEvents, type RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
+import { timeOfRound } from '../../../core/events/reprocess/round.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
 import { retry } from '../../kit/retry.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { oldestMs } from '../../pipelines/base/topics/oldest-event.ts';
+import type { Topic } from '../../pipelines/base/topics/topic.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 
 interface Gap extends MissedEvents {
@@ -36,8 +41,11 @@ interface InputGapsParts {
   readonly round: string;
   /** How much later than its storing an event's time may be. */
   readonly aheadMs: number;
-  /** The last gap that its reader has met in each partition. */
+  readonly graph: StepGraph;
+  /** The last gaps that its reader has met in each partition. */
   readonly removed: () => readonly RemovedRange[];
+  /** Whether a pipeline of the app writes to the topic. */
+  readonly isWritten: (topic: string) => boolean;
   readonly topics: Topics;
   readonly znodes: Znodes;
   readonly seams: Seams;
@@ -45,10 +53,14 @@ interface InputGapsParts {
 }
 
 /** A reload keeps the reader. By then, retention may have moved on, and suggest a later time. */
-const KNOWN = new WeakMap<RemovedRange, Promise<Gap>>();
+const KNOWN = new WeakMap<RemovedRange, Promise<Gap | null>>();
+/** A topic's writers usually treat its partitions alike. */
+const SAMPLED_PARTITIONS = 8;
 
 export class InputGaps {
   readonly #parts: InputGapsParts;
+  /** By topic. */
+  readonly #folding = new Map<string, readonly string[]>();
   #atStart: readonly Gap[] = [];
   #met: readonly Gap[] = [];
 
@@ -77,19 +89,21 @@ export class InputGaps {
 
   /** Whether `update` or `tell` has anything to do. */
   get hasAny(): boolean {
-    return this.#atStart.length > 0 || this.#parts.removed().length > 0;
+    return this.#atStart.length > 0 || this.#parts.removed().some(this.#matters);
   }
 
   /** It changes with each gap that the reader meets. */
   get ends(): number {
-    return this.#parts.removed().reduce((sum, { end }) => sum + end, 0);
+    return this.#parts
+      .removed()
+      .filter(this.#matters)
+      .reduce((sum, { end }) => sum + end, 0);
   }
 
   async update(): Promise<void> {
-    const gapOf = async ({ topic, partition, end }: RemovedRange): Promise<Gap> => {
-      return { topic, partition, untilMs: await this.#untilMsOf(topic, partition, end) };
-    };
-    this.#met = await Promise.all(this.#parts.removed().map((range) => KNOWN.getOrInsertComputed(range, gapOf)));
+    const ranges = this.#parts.removed().filter(this.#matters);
+    const gaps = await Promise.all(ranges.map((range) => KNOWN.getOrInsertComputed(range, () => this.#gapOf(range))));
+    this.#met = gaps.filter((gap) => gap !== null);
   }
 
   /** What the steps of this partition have missed, as of the last `update`. */
@@ -104,6 +118,39 @@ export class InputGaps {
   async tell(states: Iterable<PartitionState>): Promise<void> {
     await this.update();
     for (const state of states) setLimits(state, { missed: this.of(state.partition) });
+  }
+
+  readonly #matters = ({ topic, isThinned }: RemovedRange): boolean => !isThinned || this.#foldingOf(topic).length > 0;
+
+  #foldingOf(topic: string): readonly string[] {
+    return this.#folding.getOrInsertComputed(topic, () => stepsFolding(topic, this.#parts.graph));
+  }
+
+  /** Null if the stream lacks nothing. If a topic cannot be asked, that is not proven. */
+  async #gapOf(range: RemovedRange): Promise<Gap | null> {
+    const { topic, partition, end, isThinned } = range;
+    const isLoss = isThinned ? this.#isCompaction(range) : this.#hasHadEvents(range);
+    if (!(await isLoss.catch(() => true))) return null;
+    const untilMs = await this.#untilMsOf(topic, partition, end);
+    return { topic, partition, untilMs, ...(isThinned && { steps: this.#foldingOf(topic) }) };
+  }
+
+  /** An erase leaves holes too. And a reprocess was told to count what is left of the earlier events. */
+  async #isCompaction({ topic: name, partition, from: offset }: RemovedRange): Promise<boolean> {
+    const { topics, round, signal } = this.#parts;
+    const topic = topics.named(name);
+    if ((await topic.propagator.rewind?.cleanup?.())?.policy === 'delete') return false;
+    return round === '' || ((await oldestMs(topic, { partition, offset }, signal)) ?? Infinity) > timeOfRound(round);
+  }
+
+  /** A single offset was an event if we have seen that its topic gets no transactions. */
+  async #hasHadEvents(range: RemovedRange): Promise<boolean> {
+    const { config, topics, znodes, isWritten, signal } = this.#parts;
+    if (mayHaveEvents(range)) return true;
+    if (isWritten(range.topic)) return false;
+    const { markers } = firstInputsIn(jsonIn((await znodes.read(firstInputsPath(config.storedName)))?.data ?? null));
+    const seen = [markers?.[range.topic], await endsWithMarker(topics.named(range.topic), signal)];
+    return seen.includes(false) && !seen.includes(true);
   }
 
   async #gapsBefore(topic: string): Promise<readonly Gap[]> {
@@ -123,4 +170,22 @@ export class InputGaps {
     const storedMs = await oldestMs(topics.named(topic), { partition, offset }, signal).catch(() => null);
     return Math.ceil((storedMs ?? seams.clock.now()) + aheadMs);
   }
+}
+
+/** Whether a partition of the topic ends with a transaction. Undefined if the topic is empty. */
+export async function endsWithMarker(
+  { propagator: { bounds } }: Topic,
+  signal: AbortSignal,
+): Promise<boolean | undefined> {
+  if (bounds?.batchesAt === undefined) return false;
+  let sampled = 0;
+  for (const [partition, end] of (await bounds.extent(signal)).ends.entries()) {
+    if (sampled === SAMPLED_PARTITIONS) break;
+    if (end <= (await bounds.startOf(partition, signal))) continue;
+    const { bytes } = await bounds.batchesAt(partition, end - 1, 1, signal);
+    // An open transaction is not visible.
+    if (bytes.length === 0 || readBatchHeader(bytes, 0).isTransactional) return true;
+    sampled += 1;
+  }
+  return sampled === 0 ? undefined : false;
 }

@@ -56,7 +56,8 @@ export interface StepsOrigin {
   readonly config: Pick<PipelineConfig, 'name' | 'storedName' | 'topic' | 'to' | 'handling'>;
   readonly round: string | undefined;
   readonly statelessRuns: number;
-  readonly corrections: StoredCorrections;
+  /** Null unless it reads its events again. */
+  readonly corrections: StoredCorrections | null;
   readonly directory: string;
   readonly storeDirectory: string | null;
   readonly changesMax: number;
@@ -191,6 +192,7 @@ export interface WorkCalls {
   tick(work: Work, tick: Tick): Promise<WorkDone<TickDone>>;
   /** @param keys  null: those of the last call */
   erase(work: Work, keys: SelectedKeys | null): Promise<WorkDone<boolean>>;
+  correct(corrections: StoredCorrections): void;
   edit(work: Work, edit: TableEdit): Promise<WorkDone<{ readonly next: string | null }>>;
   entries(table: number, page: NamePage): Promise<TableEntries>;
   inspect(table: number, at: number, key: string, max: number): Promise<readonly InspectedItem[]>;

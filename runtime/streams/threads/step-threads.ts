@@ -27,6 +27,7 @@ import { threadSourceOf } from '../../pipelines/base/plugins/handler-file.ts';
 import type { PluginSource } from '../../pipelines/base/plugins/plugin-code.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 import type { Intake } from '../../pipelines/event-path/intake/intake.ts';
+import type { CurrentCorrections } from '../inputs/corrections.ts';
 import { logsChanges, partitionsHere } from '../operators/make-operator-runner.ts';
 import type { SiteParts, StepThreads } from '../operators/runner-parts.ts';
 import { LocalSite, type StepSite } from '../operators/step-site.ts';
@@ -45,7 +46,7 @@ interface Definition {
   readonly checked: CheckedPipeline;
   readonly intake: Intake;
   readonly context: StepContext;
-  readonly corrections: StepsOrigin['corrections'];
+  readonly corrections: CurrentCorrections | null;
 }
 
 interface Services {
@@ -133,6 +134,7 @@ class DefinitionThreads implements StepThreads {
         parts.calls?.onLost(partitions);
       },
     });
+    this.#passCorrections(parts.closing.signal);
     const follow = completing(this.#services.notices.until(parts.closing.signal), (remark) => ({
       ...remark,
       pipeline,
@@ -152,8 +154,18 @@ class DefinitionThreads implements StepThreads {
       : onAppThread({ ...threadsWithOtherOption(difference), pipeline }, this.#services);
   }
 
+  #passCorrections(closing: AbortSignal): void {
+    const { corrections } = this.#definition;
+    if (corrections === null) return;
+    const pass = (): void => {
+      for (const { link } of this.#sessions.live) link.tell('correct', corrections.stored);
+    };
+    corrections.listeners.add(pass);
+    closing.addEventListener('abort', () => corrections.listeners.delete(pass), { once: true });
+  }
+
   #originOf({ round, changesMax }: SiteParts): StepsOrigin {
-    const { checked, intake, context } = this.#definition;
+    const { checked, intake, context, corrections } = this.#definition;
     const { name, storedName, topic, to, handling } = checked.config;
     return {
       release: RELEASE,
@@ -165,7 +177,10 @@ class DefinitionThreads implements StepThreads {
       config: { name, storedName, topic, to, handling },
       round,
       statelessRuns: context.statelessRuns ?? 0,
-      corrections: this.#definition.corrections,
+      // A thread may begin after an erase.
+      get corrections() {
+        return corrections?.stored ?? null;
+      },
       directory: context.directory,
       storeDirectory: intake.store.place.directory,
       changesMax,

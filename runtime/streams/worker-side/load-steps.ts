@@ -15,7 +15,6 @@ import { checkRelease } from '../../pipelines/base/handler/release.ts';
 import { checkOptions } from '../../pipelines/base/plugins/check-options.ts';
 import { refusingApps } from '../../pipelines/base/plugins/plugin-apps.ts';
 import { PluginLoader } from '../../pipelines/base/plugins/plugin-loader.ts';
-import { contextWith } from '../inputs/corrections.ts';
 import { ResultRules } from '../operators/bad-results.ts';
 import { hostOf, makeLinks, tablesOf, timedLinksOf } from '../operators/links.ts';
 import { NotedResults } from '../operators/refused-results.ts';
@@ -93,7 +92,6 @@ async function createLinks(
     ...(round && { round }),
     statelessRuns,
     countsLate,
-    ...contextWith(origin.corrections, config.storedName),
     pipeline: config.storedName,
     topic: config.topic,
     directory,

@@ -85,6 +85,10 @@ export class OwnWork implements WorkCalls {
     });
   }
 
+  correct(corrections: Parameters<WorkCalls['correct']>[0]): void {
+    this.#options.surroundings.corrections?.set(corrections);
+  }
+
   edit(work: Work, edit: TableEdit): Promise<WorkDone<{ readonly next: string | null }>> {
     return this.#run(work, async (state) => [{ next: await this.#site.edit(state, edit) }, emptyOutput()]);
   }

@@ -12,6 +12,7 @@ import type { OperatorHost, OperatorSteps } from '../../../core/hooks/operator-h
 import type { PluginLog, StepContext } from '../../../core/hooks/steps.ts';
 import { InvariantViolation, invariant } from '../../../core/kit/assert.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import { CurrentCorrections } from '../inputs/corrections.ts';
 import { noteFeeders } from '../operators/held-clocks.ts';
 import { ReplayClock } from '../operators/replay-clock.ts';
 import type { StepParts } from '../operators/step-parts.ts';
@@ -33,6 +34,7 @@ export interface Place {
 export class Surroundings {
   reports: Report[] = [];
   heldBecause: string | null = null;
+  readonly corrections: CurrentCorrections | null;
   readonly #place: Place;
   readonly #misses = { count: 0 };
   readonly #waitingResults: WaitingResults;
@@ -44,6 +46,8 @@ export class Surroundings {
   #event = 0;
 
   constructor(place: Place) {
+    const { corrections, config } = place.origin;
+    this.corrections = corrections && new CurrentCorrections(corrections, config.storedName);
     this.#place = place;
     this.#waitingResults = new WaitingResults(place.origin.config.handling, { ...SYSTEM_SEAMS, log: place.log });
   }
@@ -79,6 +83,7 @@ export class Surroundings {
 
   context(): Partial<StepContext> & { readonly followNotices: FollowNotices } {
     return {
+      ...this.corrections?.context(),
       mixedBy: () => this.work.facts.mixedBy,
       isWritten: (topic) => this.work.facts.writtenInputs.includes(topic),
       inputsKeepMs: () => this.work.facts.inputsKeepMs,

@@ -14,6 +14,7 @@ import { type Event, isFixed, type Move, msOf, reads, type Step, type Story, typ
 
 export const REWIRING_EXCUSES = [
   'partial: events gone',
+  'partial: input dropped',
   'partial: backfill waits',
   'missing: events gone',
   'missing: backfill waits',
@@ -63,10 +64,10 @@ function rewired(chance: Prng, table: Table, name: string): Table {
   }
 }
 
-/** Each key gets three hits. A pause may still let one in, and a gap of one offset counts as the marker of a transaction. */
+/** A key gets up to three hits, so some gaps have only one offset. */
 function eventsBefore(chance: Prng, second: number): readonly Event[] {
-  const rows = Array(3).fill(chance.pick(KEYS));
-  const places = [...KEYS, ...KEYS, ...KEYS].map((key) => ['hits', key] as const);
+  const rows = Array(chance.between(1, 3)).fill(chance.pick(KEYS));
+  const places = KEYS.flatMap((key) => Array(chance.between(1, 3)).fill(['hits', key]));
   const all: (readonly [Topic, string])[] = [];
   for (const place of [...places, ...rows.map((key) => ['rows', key] as const)])
     all.splice(chance.below(all.length + 1), 0, place);
@@ -101,8 +102,10 @@ class Rewiring {
   readonly #stage: Stage;
   readonly #events: Event[] = [];
   #table: Table;
-  /** Whether it has needed events that retention may have removed, or has had those of a topic that it no longer reads. */
+  /** Whether it has needed events that retention may have removed. */
   #lacksEvents = false;
+  /** The values from a topic that it no longer reads stay. They excuse no missing one. */
+  #hasDroppedInput = false;
 
   constructor(story: Story, stage: Stage) {
     this.#story = story;
@@ -127,7 +130,8 @@ class Rewiring {
     const [before, table] = [this.#table, action.tables[0] as Table];
     const dropsInput = (['hits', 'rows'] as const).some((topic) => reads(before, topic) && !reads(table, topic));
     this.#table = table;
-    this.#lacksEvents ||= this.#story.retentionMs !== null || dropsInput;
+    this.#lacksEvents ||= this.#story.retentionMs !== null;
+    this.#hasDroppedInput ||= dropsInput;
     await stage.deploy(action.tables);
     await this.#check(second);
   }
@@ -142,12 +146,10 @@ class Rewiring {
     const reason = this.#lacksEvents ? 'events gone' : isWaiting ? 'backfill waits' : null;
     for (const place of new Set([...found.keys(), ...wanted.keys()])) {
       const [own, right] = [found.get(place), wanted.get(place)];
-      // If its latest window is missing, a key shows an earlier one.
-      const isMissing = () =>
-        own === undefined || wanted.values().some((one) => 'end' in own && isDeepStrictEqual(own, one));
       if (isDeepStrictEqual(own, right)) this.rightValues += 1;
-      else if (reason !== null && (isMissing() || own?.partial === true))
-        this.excuses.add(`${isMissing() ? 'missing' : 'partial'}: ${reason}`);
+      else if (reason !== null && (own === undefined || own.partial === true))
+        this.excuses.add(`${own === undefined ? 'missing' : 'partial'}: ${reason}`);
+      else if (this.#hasDroppedInput && own?.partial === true) this.excuses.add('partial: input dropped');
       else
         throw new Fault(
           'a value is wrong',

@@ -3,7 +3,7 @@
 import type { Observation } from './observations.ts';
 import { type Definition, MOVES, type Move, type Plan } from './plan.ts';
 import { codeOf } from './steps.ts';
-import type { Tolerance } from './tolerances.ts';
+import type { Seen, Tolerance } from './tolerances.ts';
 
 const SHOWN_LINES = 3;
 
@@ -23,13 +23,9 @@ export interface Difference {
   readonly change: readonly Line[];
 }
 
-export interface Seen {
-  readonly release: readonly Observation[];
-  readonly change: readonly Observation[];
-}
-
 /** One for each subject that differs, the earliest first. */
-export function differencesIn(plan: Plan, seen: Seen, tolerances: readonly Tolerance[]): Difference[] {
+export function differencesIn(plan: Plan, seen: Seen, all: readonly Tolerance[]): Difference[] {
+  const tolerances = all.map((one) => withSince(one, plan, seen));
   const release = linesOf(plan, seen.release, tolerances);
   const change = linesOf(plan, withoutSavedCalls(seen), tolerances);
   const differences = [...new Set([...release.keys(), ...change.keys()])].flatMap((name) => {
@@ -49,6 +45,17 @@ export function differencesIn(plan: Plan, seen: Seen, tolerances: readonly Toler
     };
   });
   return differences.sort((a, b) => a.move - b.move);
+}
+
+function withSince(tolerance: Tolerance, { definitions }: Plan, { release, change }: Seen): Tolerance {
+  const { where, since, fields } = tolerance;
+  if (since === undefined) return tolerance;
+  const firstMoveOf = (one: Definition): number => {
+    const isOwn = ({ definition }: Observation): boolean => definition === one.name;
+    return since(one, { release: release.filter(isOwn), change: change.filter(isOwn) });
+  };
+  const firstMoves = new Map(definitions.map((one) => [one, firstMoveOf(one)]));
+  return { fields, where: (one, seen) => seen.move >= (firstMoves.get(one) ?? Infinity) && where(one, seen) };
 }
 
 /** The change may call a function less often than the release, unless it is that of `tap`, which runs for its effect. */

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { makeOnce } from '../../support/made-once.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { INTENDED_CHANGES } from '../intended-changes.ts';
-import { describe, describeDefinition, differencesIn, type Seen } from './comparison.ts';
+import { describe, describeDefinition, differencesIn } from './comparison.ts';
 import type { Observation } from './observations.ts';
 import { type Plan, planOf } from './plan.ts';
 import { PlayerProcess } from './player-process.ts';
-import { BY_TIMING } from './tolerances.ts';
+import { BY_TIMING, type Seen } from './tolerances.ts';
 
 /** What the release has seen in each half. */
 type Halves = readonly [readonly Observation[], readonly Observation[]];

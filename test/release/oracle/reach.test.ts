@@ -214,6 +214,11 @@ t("a key's order, a missing or added output, an attribute and a later move are d
   assert.equal(subjectsOf([ADA_1, ADA_2, output('bob', { id: 3 }, 2)]), ['outputs of bob']);
 });
 
+t('a tolerance with a first move excuses nothing before it', () => {
+  const since = (move: number): Tolerance => ({ where: () => true, since: () => move, fields: 'all' });
+  assert.equal([compare([], [since(1)]).length, compare([], [since(Infinity)]).length], [0, 2]);
+});
+
 t('the order between keys is no difference, and a tolerance excuses only what it names', () => {
   const forBob: Tolerance = { where: (_, { subject }) => subject === 'of bob', fields: ['type'] };
   const typed = [ADA_1, output('ada', { id: 2, type: 'new' }), output('bob', { id: 3, type: 'new' })];

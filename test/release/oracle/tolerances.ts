@@ -3,8 +3,15 @@
 import type { Observation } from './observations.ts';
 import type { Definition } from './plan.ts';
 
+export interface Seen {
+  readonly release: readonly Observation[];
+  readonly change: readonly Observation[];
+}
+
 export interface Tolerance {
   where(definition: Definition, observation: Observation): boolean;
+  /** The move in which the builds have parted for the intended reason. Infinity if they have not. It gets the definition's observations. */
+  since?(definition: Definition, seen: Seen): number;
   /** The fields that may differ there. With `all`, such observations are not compared, and with `order`, only that may differ. */
   readonly fields: readonly string[] | 'all' | 'order';
 }

@@ -70,4 +70,22 @@ t('its outputs and dead letters are those that it has if each value waits in the
   assert.ok(skipped > 0);
 });
 
+t('a value behind lookup is late by the time of the stream, with or without a tick before it', async () => {
+  const stream = definePipeline('p', (from) =>
+    from(numbers, { outOfOrderMs: 10_000 })
+      .lookup(from(numbers))
+      .map(({ left }) => left)
+      .window(TEN_SECONDS)
+      .aggregate(SUM)
+      .to('sums'),
+  );
+  for (const ticksMs of [0, 3000]) {
+    await using app = await testTopology({ handlers: [stream] });
+    await app.publish(numbers, [at(1, 'a', 1), at(35, 'a', 2)]);
+    await app.advance(ticksMs);
+    await app.publish(numbers, at(15, 'b', 4));
+    assert.is((await app.deadLetters('p')).length, 1, `after ${ticksMs} ms`);
+  }
+});
+
 t.run();

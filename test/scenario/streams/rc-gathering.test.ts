@@ -15,7 +15,8 @@ t.after.each(() => site.close());
 t.after(() => site.directory.remove());
 
 /** A pipeline with a generator does not merge. */
-const IDLE = defineGenerator({ name: 'idle', async *generate() {} });
+const IDLE = defineGenerator({ name: 'idle', flow: () => ({ keyedBy: 'data.site' }), async *generate() {} });
+const SILENT_ON_KEYS = defineGenerator({ name: 'silent', async *generate() {} });
 const [BEFORE, AFTER] = [SITE_EVENTS.slice(0, 120), SITE_EVENTS.slice(120)];
 
 function deploy(partitions: number | undefined, operators: Readonly<Record<string, readonly object[]>>, more?: object) {
@@ -104,6 +105,12 @@ t('where nothing can merge the partitions, by is refused', async () => {
   };
   await assert.rejects(start('memory'), /one partition, or the propagator log or kafka, because window needs/);
   await assert.rejects(start('log', { generator: { use: 'stdin' } }), /a generator whose key is data.site/);
+  await assert.rejects(start('log', { generator: SILENT_ON_KEYS }), /a generator whose key is data.site/);
+  await (await deploy(4, {})).publish('in', BEFORE);
+  await assert.rejects(
+    deploy(undefined, { p: SITE_OPERATORS.tumbling }, { generator: SILENT_ON_KEYS }),
+    /all 4 partitions/,
+  );
 });
 
 t.run();

@@ -1,8 +1,11 @@
 /** What holds when a backfill or a reprocess reads events again: an erase, and what only the user can say about a row's time. */
 
+import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { definePipeline, type From } from '../../../plugins/streams/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
+import { unchecked } from '../../support/unchecked.ts';
 import { Service, Site, valuesOf } from './backfill-support.ts';
 import { add, at, numbers, SUM } from './support.ts';
 
@@ -42,6 +45,52 @@ for (const erased of ['user-1', { prefix: 'user-1' }])
     const { data } = await app.client().getData('/threadkeeper/pipelines/p/erased-keys/0');
     assert.not.match(String(data), 'user');
   });
+
+t('an erase during a reprocess holds for the events that are still to come', async () => {
+  const stream = definePipeline('p', (from) =>
+    from(numbers)
+      .keyBy((value) => `user-${value}`)
+      .scan(add, 0)
+      .keep(),
+  );
+  const app = await site.deploy(stream, ONE);
+  await app.publish(numbers, [at(1, 'a', 1), at(2, 'b', 1), at(3, 'c', 2)]);
+  await app.catchUp('p');
+  await app.pause('p');
+  await app.reprocess('p');
+  await app.erase('user-1', { topics: [] });
+  await app.publish(numbers, at(4, 'd', 1));
+  await app.resume('p');
+  await app.catchUp('p');
+  assert.equal(await valuesOf(app, 'p'), { 'user-1': 1, 'user-2': 2 });
+});
+
+t(
+  "a reprocess takes an edit of a letter's key, or makes it a letter again if it is for another partition",
+  async () => {
+    let isStrict = true;
+    const checked = (value: number) => (isStrict && value < 0 ? assert.unreachable('negative') : value) as number;
+    const app = await site.deploy(definePipeline('p', (from) => from(numbers).map(checked).scan(add, 0).keep()));
+    const keyWhere = (isNear: boolean) =>
+      [...'bcdefgh'].find((key) => (partitionOfKey(key, 2) === partitionOfKey('a', 2)) === isNear) as string;
+    const [near, far] = [keyWhere(true), keyWhere(false)];
+    for (const partitionkey of [near, far]) {
+      await app.publish(numbers, at(1, 'a', -1));
+      await app.catchUp('p');
+      const [letter] = await app.deadLetters('p');
+      const edited = { ...propertiesOf(letter?.event), partitionkey, data: 1 };
+      await app.pipelines.redrive({ pipeline: 'p', limit: 1, edited: unchecked(edited) });
+      await eventually(async () => (await app.stateOf('p', partitionkey)) === 1);
+    }
+    isStrict = false;
+    await app.reprocess('p');
+    await app.catchUp('p');
+    assert.equal([await valuesOf(app, 'p'), (await app.deadLetters('p')).length], [{ [near]: 1 }, 1]);
+    await app.pipelines.redrive({ pipeline: 'p' });
+    await eventually(async () => (await app.stateOf('p', far)) === 1);
+    assert.equal(await valuesOf(app, 'p'), { [near]: 1, [far]: 1 });
+  },
+);
 
 t('an erase, a reprocess and a reload that are refused leave a backfill running', async () => {
   const service = new Service();

@@ -1,11 +1,15 @@
 /** A value is whole only with proof: what a deploy may change without a mark, and what lacks the events that retention has removed. */
 
+import { firstInputsPath } from '../../../core/events/backfill/first-inputs.ts';
 import { definePipeline, type From, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
+import { testTopology } from '../../../runtime/app/testing.ts';
 import { eventually } from '../../support/eventually.ts';
+import { findFreePorts } from '../../support/free-ports.ts';
+import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { afterCall, removeUpTo, Site } from './backfill-support.ts';
-import { add, at, numbers } from './support.ts';
+import { add, at, numbers, SUM, TEN_SECONDS } from './support.ts';
 
 const t = suite('scenario/streams/whole-with-proof', { timeoutMs: 120_000 });
 const site = new Site();
@@ -28,7 +32,7 @@ async function deploy(chain: Chain, ...events: ReturnType<typeof at<number>>[]):
 }
 
 /** A partial value has a question mark. */
-async function rowsOf(app: Runtime, table = 'p'): Promise<string> {
+async function rowsOf(app: Pick<Runtime, 'states'>, table = 'p'): Promise<string> {
   const rows = await Array.fromAsync(app.states(table));
   return rows.map(({ key, state, partial }) => `${key}=${JSON.stringify(state)}${partial ? '?' : ''}`).join(' ');
 }
@@ -107,13 +111,18 @@ t('harmless changes mark nothing, and start no backfill', async () => {
   assert.not.match(site.lines.join('\n'), 'a backfill');
 });
 
-async function cutTopic(): Promise<void> {
-  const app = await site.deploy(
-    definePipeline('other', (from) => from('others').keep()),
-    ONE,
-  );
-  await app.publish(numbers, EVENTS);
-  await removeUpTo(app, [2]);
+const streamOf = (chain: Chain) => definePipeline('p', (from) => void chain(from));
+
+async function withoutStream(act: (app: Runtime) => Promise<void>): Promise<void> {
+  const other = definePipeline('other', (from) => from('others').keep());
+  await act(await site.deploy(other, { ...ONE, strict: false }));
+}
+
+function cutTopic(): Promise<void> {
+  return withoutStream(async (app) => {
+    await app.publish(numbers, EVENTS);
+    await removeUpTo(app, [2]);
+  });
 }
 
 const MERGED: Chain = (from) => total(from(numbers).keyBy((_, { key }) => key));
@@ -151,6 +160,32 @@ for (const [how, chain] of Object.entries({ 'by partition': TOTAL, merged: MERGE
     await app.catchUp('p');
     assert.is(await rowsOf(app), 'a=14? b=2? c=1?');
     assert.is(await rowsOf(await deploy(chain, at(26, 'c', 1))), 'a=14? b=2? c=2?');
+    assert.not.match(site.lines.join('\n'), 'a step has changed');
+  });
+
+  t(`one removed offset is a gap, unless it may be the marker of a transaction: ${how}`, async () => {
+    await deploy(chain, ...EVENTS);
+    await withoutStream(async (app) => {
+      for (const event of [at(22, 'b', 1), at(23, 'a', 8)]) await app.publish(numbers, event);
+      await removeUpTo(app, [5]);
+    });
+    assert.is(await rowsOf(await deploy(chain)), 'a=14? b=2?');
+
+    await site.close();
+    const feeder = definePipeline('feeder', (from) => from('others').to('numbers'));
+    const both = () => site.deploy(feeder, { ...ONE, pipelines: [feeder, streamOf(chain)] });
+    let app = await both();
+    await app.publish('others', EVENTS);
+    await app.catchUp('p');
+    await app.status();
+    await eventually(async () => String((await app.client().getData(firstInputsPath('p'))).data).includes('markers'));
+    await withoutStream(async (other) => {
+      const partition = (await (await other.eventLog()).openTopic('numbers')).partition(0);
+      await removeUpTo(other, [(await partition.writtenEnd()) ?? 0]);
+    });
+    // The stream no longer knows that a pipeline has written the topic.
+    app = await deploy(chain, at(22, 'b', 1));
+    assert.is(await rowsOf(app), 'a=6 b=3');
   });
 }
 
@@ -164,6 +199,109 @@ t('a stream that begins at the end lacks nothing', async () => {
   await app.publish(numbers, at(31, 'a', 8));
   await app.catchUp('p');
   assert.equal([await rowsOf(app), await findingOf(app)], ['a=8', '']);
+});
+
+t('a table without state marks what a missed event may replace, also after a restart and a backfill', async () => {
+  const chain: Chain = (from) => from(numbers).keep();
+  await deploy(chain, at(1, 'a', 1));
+  await withoutStream(async (app) => {
+    for (const event of [at(9, 'b', 9), at(9, 'c', 9), at(5, 'b', 5)]) await app.publish(numbers, event);
+    await removeUpTo(app, [3]);
+  });
+  assert.is(await rowsOf(await deploy(chain)), 'a=1? b=5?');
+  const app = await deploy(chain, at(5, 'c', 5));
+  assert.is(await rowsOf(app), 'a=1? b=5? c=5?');
+  await app.backfill('p');
+  assert.is(await rowsOf(app), 'a=1? b=5? c=5?');
+});
+
+t('a table that moves to another topic gets all results of its new window', async () => {
+  const sums = (topic: typeof numbers, name: string): Chain => {
+    return (from) => from(topic).window(TEN_SECONDS, { name, early: true }).aggregate(SUM).keep({ historyMs: 60_000 });
+  };
+  const app = await deploy(sums(numbers, 'old'), at(19, 'a', 1));
+  await app.publish('others', [at(11, 'b', 2), at(22, 'b', 4)]);
+  const moved = await deploy(sums({ ...numbers, name: 'others' }, 'new'));
+  const history = await moved.historyOf<{ sum: number; partial?: true }>('p', 'b');
+  assert.is(history.map(({ sum, partial }) => `${sum}${partial ? '?' : ''}`).join(), '2,4');
+});
+
+/** Only `sums` needs more than each key's last event. */
+const ofRows = (values: Stream<number>) => {
+  values.keep({ name: 'rows' });
+  values.scan(add, 0).keep({ name: 'sums' });
+};
+const OF_ROWS: Record<string, Chain> = {
+  'by partition': (from) => ofRows(from(numbers)),
+  merged: (from) => ofRows(from(numbers).keyBy((_, { key }) => key)),
+};
+
+async function marksIn(app: Pick<Runtime, 'countStates' | 'catchUp'>): Promise<string> {
+  await app.catchUp('p');
+  const isMarked = async (name: string) => 'true' in (await app.countStates(`p/${name}`, { by: 'partial' }));
+  return `${(await isMarked('rows')) ? 'rows' : ''}${(await isMarked('sums')) ? 'sums' : ''}`;
+}
+
+for (const [how, chain] of Object.entries(OF_ROWS)) {
+  t(`compaction that overtakes a stream makes its totals partial, and not its rows: ${how}`, async () => {
+    const propagator = { use: 'log', options: { segmentMs: 5000 } };
+    const topics = { numbers: { partitions: 1, cleanup: 'compact', propagator } } as const;
+    await using app = await testTopology({ handlers: [streamOf(chain)], topics });
+    const publishTwice = async () => {
+      await app.publish(numbers, [at(1, 'a', 1), at(2, 'a', 1)]);
+      await app.advance(60_000);
+    };
+    await publishTwice();
+    await publishTwice();
+    assert.equal([await marksIn(app), await rowsOf(app, 'p/sums')], ['', 'a=4']);
+    await app.pause('p');
+    for (let round = 0; round < 4; round += 1) await publishTwice();
+    await app.resume('p');
+    assert.is(await marksIn(app), 'sums');
+  });
+
+  for (const use of ['log', 'kafka'])
+    t(`so are those of a new stream on a compacted topic, until a reprocess: ${how}, on ${use}`, async () => {
+      const [kafkaPort = 0] = await findFreePorts(1);
+      const compacted = { propagator: { use: 'log', options: { cleanup: 'compact', segmentBytes: 4096 } } };
+      const config = { ...compacted, topics: { numbers: { partitions: 1 } } };
+      const ensemble = { replicas: 1, clientPort: null, dataDir: `${site.dataDir}-broker`, kafkaPort };
+      await using broker = use === 'kafka' ? await start({ config: { ...config, ensemble }, log() {} }) : null;
+      const writer = broker ?? (await site.deploy(streamOf(chain), { ...config, pipelines: [] }));
+      await writer.publish(numbers, [at(0, 'once', 1), at(0, 'twice', 1), at(0, 'twice', 1)]);
+      const isCompacted = async () => {
+        await writer.publish(numbers, Array(50).fill(at(1, 'a', 1)));
+        return (await Array.fromAsync(writer.read('numbers', { key: 'twice' }))).length === 1;
+      };
+      await eventually(isCompacted, { everyMs: 200 });
+      const onKafka = { propagator: { use, options: { brokers: `127.0.0.1:${kafkaPort}` } }, topics: {} };
+      const app = await site.deploy(streamOf(chain), broker === null ? config : onKafka);
+      assert.is(await marksIn(app), 'sums');
+      assert.match(await findingOf(app), /^p\/sums lacks .* compaction .* topic numbers.*reprocess p --from start/);
+      await app.reprocess('p', { from: 'start' });
+      assert.equal([await marksIn(app), await findingOf(app)], ['', '']);
+      await site.close();
+    });
+}
+
+t('the log names a backfill for edited options of an rc file, but none for a table that gets one anyway', async () => {
+  let version: number | undefined;
+  const linesAfter = async (...operators: readonly object[]) => {
+    const window = { use: 'window', options: TEN_SECONDS };
+    const pipelines = [{ name: 'p', topic: 'numbers', operators: [...operators, window, 'keep'] }];
+    const before = site.lines.length;
+    const app = await site.deploy(streamOf(TOTAL), { ...ONE, pipelines });
+    await app.publish(numbers, EVENTS.slice(-1));
+    await app.catchUp('p');
+    const noted = async () => (await app.status()) && (await app.client().exists('/threadkeeper/pipelines/p/module'));
+    await eventually(async () => (await noted())?.version !== version, { withinMs: 30_000 });
+    version = (await noted())?.version;
+    return site.lines.slice(before).join('\n');
+  };
+  const above = (limit: number) => ({ use: 'filter', options: { where: { part: 'data', above: limit } } });
+  await linesAfter();
+  assert.not.match(await linesAfter(above(1)), 'the code of table');
+  assert.match(await linesAfter(above(2)), 'the code of table p has changed');
 });
 
 t.run();

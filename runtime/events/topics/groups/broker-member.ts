@@ -308,7 +308,9 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   offer(read: ReadEvents): void {
     const share = this.cursor(read.partition);
-    if (read.isRemoved && share?.readTo === read.from) this.onRemoved(read.partition, read.from, read.next);
+    const { partition, from, next: end, isRemoved, hasGaps } = read;
+    if ((isRemoved || hasGaps) && share?.readTo === from)
+      this.onRemoved({ partition, from, end, ...(hasGaps && { isThinned: true }) });
     share?.offer(read);
     this.#reads += 1;
     if (share !== null && read.next > read.from) share.lastRead = this.#reads;

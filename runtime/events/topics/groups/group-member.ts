@@ -203,9 +203,9 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return this.#removed?.latest ?? [];
   }
 
-  protected onRemoved(partition: number, from: number, end: number): void {
+  protected onRemoved(range: Omit<RemovedRange, 'topic'>): void {
     this.#removed ??= new SkippedRanges();
-    this.#removed.add({ topic: this.topic, partition, from, end });
+    this.#removed.add({ topic: this.topic, ...range });
   }
 
   assignments(): ReadonlyMap<number, number> {

@@ -115,7 +115,7 @@ export class LogMember extends GroupMember<PartitionCursor> implements NotingSub
         if (wasFull) this.#onChange();
       },
       onProblem: this.#options.onProblem,
-      onRemoved: (from, end) => this.onRemoved(partition.index, from, end),
+      onRemoved: (range) => this.onRemoved({ partition: partition.index, ...range }),
       pause: this.#options.pause,
     };
     const cursor = new PartitionCursor(partition, place, events);

@@ -9,8 +9,9 @@
 import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import type { RemovedRange } from '../../../../core/events/progress/removed-offsets.ts';
 import type { StoredRecords } from '../../../../core/events/records/stored-range.ts';
-import { firstOffsetIn, type ReadBatches, readBatches } from '../batches.ts';
+import { firstOffsetIn, hasAllOffsets, type ReadBatches, readBatches } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
 import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequence.ts';
 
@@ -39,8 +40,8 @@ export interface CursorEvents {
   readonly onUnpacked: (more: number) => void;
   /** A part of the log is unreadable, and is skipped. */
   readonly onProblem: (text: string) => void;
-  /** Retention has removed these offsets before they were fetched. */
-  readonly onRemoved: (from: number, end: number) => void;
+  /** Records were removed before they were fetched. */
+  readonly onRemoved: (range: Omit<RemovedRange, 'topic' | 'partition'>) => void;
   /** Waits before a failed read is retried. */
   readonly pause: (ms: number) => Promise<void>;
 }
@@ -247,12 +248,12 @@ export class PartitionCursor {
     this.#chunks.push({ bytes, events, next });
   }
 
-  /** Reports events that retention removed before they were read. Other gaps lose nothing: aborted events, and replaced ones. */
+  /** Reports events that retention removed before they were read. */
   #tellRemoved(from: number, begin: number): void {
     const { topic, index, start } = this.partition;
     const end = Math.min(begin, start);
     if (end <= from) return;
-    this.#events.onRemoved(from, end);
+    this.#events.onRemoved({ from, end });
     this.#events.onProblem(`${topic}/${index}: offsets ${from} to ${end - 1} were removed before they were read`);
   }
 
@@ -268,6 +269,8 @@ export class PartitionCursor {
       this.#tellRemoved(from, firstOffsetIn(reply.bytes) ?? reply.next);
       this.#fetchAt = Math.max(from, reply.next);
       const { bytes } = reply;
+      if (!hasAllOffsets(bytes, { from, next: reply.next }))
+        this.#events.onRemoved({ from, end: reply.next, isThinned: true });
       fetchedBytes = bytes.length;
       if (this.#fetchAt > from) this.#keep(this.#decode(reply, from), { bytes: bytes.length, next: this.#fetchAt });
     } catch (error) {

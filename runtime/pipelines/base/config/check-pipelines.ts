@@ -49,6 +49,7 @@ import { compiledOperators, withOrderFor } from './compiled-operators.ts';
 import { acknowledgeProblems, mergeProblems } from './generator-problems.ts';
 import { configuredOf, withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
+import { meetingProblems } from './merged-operators.ts';
 import {
   type Config,
   FILL_SECRETS,
@@ -290,7 +291,7 @@ function checkInputs({ config, origin }: AssembleOptions, { pipelines, topics }:
   const problems = pipelines.flatMap((one) => {
     const at = config.pipelines.findIndex(({ name }) => name === one.config.name);
     const ofMerge = one.generator === null ? [] : mergeProblems(one, topics);
-    return [...formerTopicProblems(one.config, all), ...ofMerge].map((problem) => ({
+    return [...formerTopicProblems(one.config, all), ...meetingProblems(one.config), ...ofMerge].map((problem) => ({
       ...problem,
       origin,
       key: `pipelines[${at}].${problem.key}`,

@@ -12,7 +12,7 @@
 
 import { fieldOf, flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../../core/events/plan/differences.ts';
-import { meetingIn } from '../../../../core/events/plan/meeting-keys.ts';
+import { type Meeting, meetingIn } from '../../../../core/events/plan/meeting-keys.ts';
 import { mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import type { ConfigProblem } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -35,43 +35,44 @@ function partitionsOf({ use, options }: StepConfig): number | null {
   return Number(fieldOf(options, 'partitions')) || (use === 'kafka' ? null : 1);
 }
 
-/** For operators that would give wrong results, because they cannot merge. */
-export function meetingProblems(pipeline: PipelineConfig, index: number): Omit<ConfigProblem, 'origin'>[] {
+/** For operators that would give wrong results, because they cannot merge. Call it once its generator has declared its flow. */
+export function meetingProblems(pipeline: PipelineConfig): Omit<ConfigProblem, 'origin'>[] {
   const { operators, propagator, topic } = pipeline;
   const [meeting, partitions] = [meetingIn(operators), partitionsOf(propagator) ?? 1];
-  if (meeting === null || partitions === 1 || canMerge(pipeline) || mayShareKey(pipeline, meeting)) return [];
+  if (meeting === null || partitions === 1 || canMerge(pipeline) || sharesKey(pipeline, meeting)) return [];
   const remedy = remedyFor(pipeline, meeting.by);
   const expected = `one partition, or ${remedy}, because ${operators[meeting.at]?.use} needs the events of all partitions`;
   return [
     {
-      key: `pipelines[${index}].operators[${meeting.at}]`,
+      key: `operators[${meeting.at}]`,
       expected,
       found: `${partitions} partitions in topic ${topic}`,
     },
   ];
 }
 
-/** For a topic that has more partitions than the configuration says. With `by` alone, the operator warns. @throws RangeError */
+/** For a topic that has more partitions than the configuration says. @throws RangeError */
 export function checkMeeting(pipeline: PipelineConfig, partitions: number): void {
   const meeting = partitions > 1 ? meetingIn(pipeline.operators) : null;
-  if (meeting?.by !== null) return;
+  // One that can merge does so from its next start on.
+  if (meeting === null || sharesKey(pipeline, meeting) || (meeting.by !== null && canMerge(pipeline))) return;
   const why = `${pipeline.operators[meeting.at]?.use} needs the events of all ${partitions} partitions of topic ${pipeline.topic}`;
-  throw new RangeError(`pipeline ${pipeline.name}: expected ${remedyFor(pipeline, null)}, because ${why}`);
+  throw new RangeError(`pipeline ${pipeline.name}: expected ${remedyFor(pipeline, meeting.by)}, because ${why}`);
 }
 
 function remedyFor({ generator, propagator }: PipelineConfig, by: string | null): string {
-  if (generator !== null && by !== null) return `a generator whose key is ${by}`;
+  if (generator !== null && by !== null)
+    return `a generator whose key is ${by} (then write "by": "partitionkey"), or a pipeline of its own for the generator`;
   if (!['log', 'kafka'].includes(propagator.use)) return 'the propagator log or kafka';
   return generator === null ? 'the overflow wait' : 'no generator, which needs a pipeline of its own then';
 }
 
-/** Whether the pipeline's generator may give its events that part as their key. The operator warns if it sees otherwise. */
-function mayShareKey({ generator, operators }: PipelineConfig, { at, by }: { at: number; by: string | null }): boolean {
-  if (generator === null || by === null) return false;
+/** Whether the pipeline's generator declares that part as its events' key, and no earlier operator may change it. */
+function sharesKey({ generator, operators }: PipelineConfig, { at, by }: Meeting): boolean {
   const { keyedBy } = flowOf(generator);
+  if (keyedBy == null || operators.slice(0, at).some((step) => flowOf(step).reshapes)) return false;
   // `replay` names its key as a column of the data.
-  if (keyedBy === undefined || by === keyedBy || by === `data.${keyedBy}`) return true;
-  return operators.slice(0, at).some((step) => flowOf(step).reshapes);
+  return by === keyedBy || by === `data.${keyedBy}`;
 }
 
 /** @param input  the pipeline's topic */

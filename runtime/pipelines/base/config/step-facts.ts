@@ -1,6 +1,7 @@
 /** What the hold needs to know of a pipeline's loaded steps: what they do with types, and whether their code is still the same. */
 
 import { pathToFileURL } from 'node:url';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { BUILT_IN_TYPES, type StepTypes, type TypeFlow } from '../../../../core/events/plan/type-flows.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -38,9 +39,11 @@ export async function codeDigestOf({ config, operators, handler }: CheckedPipeli
   return digestOf(JSON.stringify([code, settings]));
 }
 
-/** It changes with the module of a stream, and with what that imports. It may read files. */
-export async function moduleDigestOf({ operators }: CheckedPipeline, clock: Clock): Promise<string> {
-  return digestOf(JSON.stringify(await codeOf(operators[0]?.source, clock)));
+/** It changes with the module of a stream, and with what that imports. In an rc file, options stand for functions. It may read files. */
+export async function moduleDigestOf(checked: CheckedPipeline, clock: Clock): Promise<string> {
+  if (definedSteps(checked.config) === null)
+    return await codeDigestOf({ ...checked, operators: listedOperatorsOf(checked), handler: null }, clock);
+  return digestOf(JSON.stringify(await codeOf(checked.operators[0]?.source, clock)));
 }
 
 async function codeOf(source: PluginSource | undefined, clock: Clock): Promise<readonly string[]> {

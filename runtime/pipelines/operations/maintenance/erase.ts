@@ -273,7 +273,7 @@ export class Erasure {
     for (const { intake } of this.#sinks) intake.gate.close(this.#keys);
     try {
       local.writeIntent(intent);
-      if (intent.ends === null && this.#isLeader) await this.#wait(this.#noteInStreams());
+      if (intent.ends === null) await this.#wait(this.#noteInStreams());
       if (this.#merging.length > 0) await this.#options.services.merges().suspend();
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.subscription.joined())));
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.loaded())));
@@ -309,7 +309,13 @@ export class Erasure {
 
   async #noteInStreams(): Promise<void> {
     const streams = this.#covered().filter(({ operators }) => operators[0]?.recipe.backfill !== undefined);
-    await Promise.all(streams.map(({ config }) => new Corrections(config, this.#options.services).onErase(this.#keys)));
+    const { services, running } = this.#options;
+    const note = ({ config }: CheckedPipeline) =>
+      new Corrections(config, services).onErase(this.#keys, {
+        store: running.get(config.name)?.intake?.store,
+        isLeader: this.#isLeader,
+      });
+    await Promise.all(streams.map(note));
   }
 
   /** Forwarded events pass no gate at their home. They can arrive until every process has closed its gates and finished its writes. */
