@@ -64,8 +64,9 @@ export class FailedEvents {
     [this.#known, this.#places] = [now, new Set(now.values())];
   }
 
-  has({ topic, partition, stored: { offset, event } }: MergedEvent): boolean {
+  has({ topic, partition, stored }: MergedEvent): boolean {
     if (this.#places.size === 0) return false;
+    const { offset, event } = stored;
     return (
       this.#places.has(`${topic} ${partition} ${offset}`) || this.#places.has(`${BY_ID}${event.source} ${event.id}`)
     );

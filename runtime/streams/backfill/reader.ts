@@ -6,6 +6,7 @@
  */
 
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
+import { UnreadRecord } from '../../../core/events/records/unread-record.ts';
 import { EventEdits } from '../../../core/events/results/event-edits.ts';
 import { type InputQueue, type StoredInput, timedRowOf } from '../../../core/events/time/merge-order.ts';
 import type { MergedInput } from '../../../core/hooks/merge-access.ts';
@@ -16,7 +17,7 @@ import type { MergedEvent } from '../feeders/taken-batch.ts';
 import type { LiveDefinition } from './live.ts';
 import type { Plan } from './plan.ts';
 import { Scratch } from './scratch.ts';
-import { byRank, type Rank, type RankedEvent, Sorter } from './sorter.ts';
+import { byRank, type Rank, type RankedEvent, RankedRecord, Sorter } from './sorter.ts';
 
 /** Applying a batch is one piece of work, which the host waits for. */
 const BATCH_EVENTS = 512;
@@ -62,10 +63,10 @@ export class Reader {
         const stored = starts.find(({ topic }) => topic === input.topic);
         if (stored === undefined) return [];
         const limitOf = (partition: number) => offsetIn(this.#limits, input.topic, partition);
-        const options = { stored, limitOf, findMoved: async () => null, group: null, onMore() {} };
+        const options = { stored, limitOf, findMoved: async () => null, group: null, sortsAll: true, onMore() {} };
         // Each event is judged by the time at which it was stored, as in a reprocess.
         const replayed = { ...this.#withEdits(input, corrections.edits), replaysUntilMs: Number.MAX_SAFE_INTEGER };
-        return new MergeInput(replayed, { ...options, topics, seams, signal: this.#signal });
+        return new MergeInput({ ...replayed, takesBytes: true }, { ...options, topics, seams, signal: this.#signal });
       });
   }
 
@@ -177,12 +178,14 @@ function sortMsOf(timeMs: number): number {
 }
 
 function ranked(stored: StoredInput, lane: number, isTable: boolean): RankedEvent {
-  const { offset, event, timeMs, bytes, storedMs, schemaFault } = stored;
   const sortMs = isTable ? AT_ONCE : sortMsOf(timedRowOf(stored).timeMs);
+  if (stored instanceof UnreadRecord) return new RankedRecord(stored, sortMs, lane);
+  const { offset, event, timeMs, bytes, storedMs, schemaFault } = stored;
   return { sortMs, lane, offset, event, timeMs, bytes, storedMs, schemaFault };
 }
 
-function placed(stored: RankedEvent, { input, queue }: Lane): MergedEvent {
+function placed(one: RankedEvent, { input, queue }: Lane): MergedEvent {
+  const stored = one instanceof RankedRecord ? one.record : one;
   return { topic: input.name, topicId: input.topicId, partition: queue.partition, stored };
 }
 

@@ -13,6 +13,7 @@ import type { StateTable } from '../../../core/events/operators/state-table.ts';
 import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import { setLimits } from '../../../core/events/operators/time-limits.ts';
 import { STEPS_OPERATOR } from '../../../core/events/plan/outline.ts';
+import { countOf, partOf } from '../../../core/events/records/event-range.ts';
 import { type Failure, failureOf } from '../../../core/events/results/failure.ts';
 import { deliveryFor } from '../../../core/events/results/redrive.ts';
 import { BEFORE_ROWS } from '../../../core/events/results/set-aside.ts';
@@ -24,6 +25,7 @@ import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { contextOf } from '../../pipelines/lifecycle/services.ts';
 import type { MergedEvent } from '../feeders/taken-batch.ts';
 import { CurrentCorrections } from '../inputs/corrections.ts';
+import { rangeOf } from '../inputs/ordered-range.ts';
 import { hasThrown } from '../operators/applier.ts';
 import { ResultRules } from '../operators/bad-results.ts';
 import { type BatchOutput, emptyOutput, encodeKept } from '../operators/batch-output.ts';
@@ -140,11 +142,9 @@ export class Shadow {
   async apply(events: readonly MergedEvent[]): Promise<void> {
     const { signal } = this.#options;
     const isEdited = ({ stored }: MergedEvent) => this.#edits.size > 0 && this.#edits.has(editHashOf(stored.event.id));
-    const all = events
-      .filter((one) => !isEdited(one))
-      .flatMap((one) => deliveryFor(this.#live.config.storedName, this.#deliveryOf(one)) ?? []);
-    for (const { schemaFault, event } of all)
-      if (schemaFault !== undefined) this.#onFailed('event', event.id, { message: schemaFault });
+    const all = this.#deliveriesOf(events.filter((one) => !isEdited(one)));
+    for (const one of all)
+      if (one.schemaFault !== undefined) this.#onFailed('event', one.event.id, { message: one.schemaFault });
     const deliveries = all.filter(({ schemaFault }) => schemaFault === undefined);
     const prepared = await this.#calls?.prepare(deliveries, signal);
     let inputs = deliveries.map(
@@ -163,8 +163,27 @@ export class Shadow {
         this.#onFailed('event', delivery.event.id, isGivenUp ? failure : { ...failure, isUnavailable: true });
       this.#commit(result.output);
       if (result.output.hasMoreDue) for (const state of this.states.values()) await this.#finishDue(state);
-      inputs = inputs.filter((_, at) => result.done[at] === 0);
+      inputs = inputs.flatMap((input, at) => {
+        const [done, count] = [result.done[at] as number, countOf(input.events)];
+        return done === count ? [] : { ...input, events: partOf(input.events, done, count) };
+      });
     }
+  }
+
+  /** Records that follow each other in one partition of the steps stay bytes. */
+  #deliveriesOf(events: readonly MergedEvent[]): readonly Delivery[] {
+    const { recipe, config } = this.#live;
+    const deliveries: Delivery[] = [];
+    for (const run of recipe.isMerged ? [events] : runsByPartition(events))
+      for (let at = 0; at < run.length;) {
+        const first = run[at] as MergedEvent;
+        const place = { partition: recipe.isMerged ? 0 : first.partition, topicId: undefined, assignment: undefined };
+        const range = this.#calls === null ? rangeOf(run, at, first.stored.offset, place) : null;
+        const delivery = range ?? deliveryFor(config.storedName, this.#deliveryOf(first));
+        if (delivery !== null) deliveries.push(delivery);
+        at += range?.count ?? 1;
+      }
+    return deliveries;
   }
 
   #deliveryOf({ topic, topicId, partition, stored }: MergedEvent): Delivery {
@@ -298,6 +317,14 @@ export class Shadow {
   }
 }
 
+function* runsByPartition(events: readonly MergedEvent[]): Iterable<readonly MergedEvent[]> {
+  for (let first = 0, at = 1; first < events.length; at += 1) {
+    if (events[at]?.partition === events[first]?.partition) continue;
+    yield events.slice(first, at);
+    first = at;
+  }
+}
+
 function partsOf(
   { config, services: { seams } }: LiveDefinition,
   { operator, before = [] }: ShadowSteps<Operator>,
@@ -311,6 +338,7 @@ function partsOf(
     rewind: undefined,
     isFedFromOutside: () => false,
     isMerged: () => true,
+    trustsRecords: true,
   });
   return {
     storedName: config.storedName,

@@ -6,6 +6,7 @@
  */
 
 import { deserialize, serialize } from 'node:v8';
+import type { UnreadRecord } from '../../../core/events/records/unread-record.ts';
 import type { OrderedStore } from '../../../core/events/store/ordered-store.ts';
 import type { StoredInput } from '../../../core/events/time/merge-order.ts';
 import { receiveEvents, sendEvents } from '../threads/sent-events.ts';
@@ -22,6 +23,31 @@ export interface Rank {
 }
 
 export type RankedEvent = Rank & StoredInput;
+
+/** An event that is still bytes. It keeps its whole fetch in memory. */
+export class RankedRecord implements Rank, StoredInput {
+  readonly record: UnreadRecord;
+  readonly sortMs: number;
+  readonly lane: number;
+  readonly offset: number;
+  readonly bytes: number;
+
+  constructor(record: UnreadRecord, sortMs: number, lane: number) {
+    this.record = record;
+    this.sortMs = sortMs;
+    this.lane = lane;
+    this.offset = record.offset;
+    this.bytes = record.bytes;
+  }
+
+  get event(): StoredInput['event'] {
+    return this.record.event;
+  }
+}
+
+function decoded(one: RankedEvent): RankedEvent {
+  return one instanceof RankedRecord ? { ...one.record.decoded(), sortMs: one.sortMs, lane: one.lane } : one;
+}
 
 /** Sorted events. The pages from `next` to before `end` follow those in memory. */
 interface Run {
@@ -42,6 +68,8 @@ export class Sorter {
   #runs: Run[] = [];
   #store: OrderedStore | null = null;
   #pages = 0;
+  /** The size of all that was added since memory last had no record. */
+  #fetchedBytes = 0;
 
   /** @param open  called once memory is full */
   constructor(open: () => Promise<OrderedStore>, bounds = BOUNDS) {
@@ -58,6 +86,11 @@ export class Sorter {
       this.#runs.sort((one, other) => one.end - one.next - (other.end - other.next));
       await this.#spill(this.#merge(this.#runs.splice(0, Math.max(2, runsMax / 2)), null));
     }
+    if (this.#fetchedBytes >= bytesMax) {
+      fresh.events = fresh.events.map(decoded);
+      this.#fetchedBytes = 0;
+    }
+    this.#fetchedBytes += bytesIn(events);
     for (const event of events) fresh.events.push(event);
   }
 
@@ -105,7 +138,7 @@ export class Sorter {
   }
 
   async #writePage(events: readonly RankedEvent[], store: OrderedStore): Promise<void> {
-    store.set(nameOf(this.#pages++), serialize(sendEvents(events)).toString('base64'));
+    store.set(nameOf(this.#pages++), serialize(sendEvents(events.map(decoded))).toString('base64'));
     if (store.unsavedBytes * 8 >= this.#bounds.bytesMax) await store.save('');
   }
 

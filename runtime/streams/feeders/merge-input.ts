@@ -42,6 +42,8 @@ interface InputOptions {
   readonly group: string | null;
   /** The first offset of a partition that it may not read yet. It never falls. Default: none. */
   readonly limitOf?: ((partition: number) => number) | undefined;
+  /** For a reader that sorts all events, and so needs the stored time only of one whose own time is later. */
+  readonly sortsAll?: boolean;
   readonly topics: Topics;
   readonly seams: Seams;
   readonly onMore: () => void;
@@ -229,9 +231,8 @@ export class MergeInput implements OrderedInput {
   /** Reads the events as far as their order needs it. A piece has at least one stored batch, so the host gets in between (E374). */
   async #timed(topic: Topic, partition: number, events: readonly StoredInput[]): Promise<readonly StoredInput[]> {
     const { clock } = this.#options.seams;
-    const keepsBytes = this.#keepsBytes(topic);
-    const read = (one: StoredInput) =>
-      one instanceof UnreadRecord && !(keepsBytes && one.readHeaders()) ? one.decoded() : one;
+    const staysBytes = this.#bytesRuleFor(topic);
+    const read = (one: StoredInput) => (one instanceof UnreadRecord && !staysBytes(one) ? one.decoded() : one);
     const timed: StoredInput[] = [];
     for (let at = 0; at < events.length; at += SLICE_EVENTS) {
       if (at > 0 && isTurnOver(clock)) await takeTurn(clock);
@@ -241,10 +242,17 @@ export class MergeInput implements OrderedInput {
     return timed;
   }
 
-  /** Whether nothing here has to see the events. */
-  #keepsBytes({ schema }: Topic): boolean {
+  /** Tells whether nothing here has to see a record's event. */
+  #bytesRuleFor({ schema }: Topic): (record: UnreadRecord) => boolean {
     const { takesBytes = false, retime, timeOf, isReadable, replaysUntilMs, aheadMs } = this.#input;
-    return takesBytes && schema === null && (retime ?? timeOf ?? isReadable ?? replaysUntilMs ?? aheadMs) === undefined;
+    if (!takesBytes || schema !== null || (retime ?? timeOf ?? isReadable ?? aheadMs) !== undefined) return () => false;
+    if (replaysUntilMs === undefined) return (record) => record.readHeaders();
+    const nowMs = this.#options.sortsAll ? this.#options.seams.clock.now() : -Infinity;
+    return (record) =>
+      record.timeMs <= nowMs &&
+      record.readHeaders() &&
+      record.pattern?.isPlain === true &&
+      record.eventMs <= record.timeMs;
   }
 
   /** For a merge that stores its events. A record that fails its topic's schema becomes a dead letter. */
@@ -258,6 +266,7 @@ export class MergeInput implements OrderedInput {
     const untilMs = aheadMs === undefined ? replaysUntilMs : this.#options.seams.clock.now();
     if (untilMs === undefined) return events;
     return events.map((one) => {
+      if (one instanceof UnreadRecord) return one;
       const storedMs = firstStoredMs({ ...one, partition }, propagator.rewind) ?? Infinity;
       return storedMs <= untilMs ? { ...one, storedMs } : one;
     });

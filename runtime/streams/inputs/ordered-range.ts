@@ -71,8 +71,13 @@ function singleOf({ topic, topicId, partition, stored }: MergedEvent, number: nu
   return schemaFault === undefined ? delivery : { ...delivery, schemaFault };
 }
 
-/** As many as fit, from this position on. Null if the first is decoded. */
-function rangeOf(events: readonly MergedEvent[], from: number, number: number, place: OrderedPlace): EventRange | null {
+/** As many as fit, from this position on. Null if the first is decoded. @param number  the first one's */
+export function rangeOf(
+  events: readonly MergedEvent[],
+  from: number,
+  number: number,
+  place: OrderedPlace,
+): EventRange | null {
   if (!(events[from]?.stored instanceof UnreadRecord)) return null;
   const latest = new Map<BatchBody, RecordKind>();
   const kinds: RecordKind[] = [];

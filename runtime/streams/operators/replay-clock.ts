@@ -26,6 +26,8 @@ export interface ReplayClockOptions {
   readonly isFedFromOutside: () => boolean;
   /** Whether those merges have passed on all that was stored. Until then, silence says nothing. */
   readonly isMerged: () => boolean;
+  /** Whether only events come as plain records whose stored time changes nothing. */
+  readonly trustsRecords?: boolean;
 }
 
 /** What `beforeEvent` depends on, as plain data for a worker thread. */
@@ -82,7 +84,7 @@ export class ReplayClock {
 
   /** Like `beforeEvent`, for a plain record of the event log. @returns false if that needs its event */
   beforeRecord(writtenMs: number, state: PartitionState): boolean {
-    if (writtenMs <= this.#options.roundMs) return false;
+    if (writtenMs <= this.#options.roundMs && !this.#options.trustsRecords) return false;
     setLimits(state, UNKNOWN);
     return true;
   }
