@@ -124,7 +124,7 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     if (item.key === '') return node.refuse(withoutKey(item, discarded));
     if (item.value === null && failsAsBytes(item, node)) return;
     times?.put(node.state, item.key, null, item.timeMs);
-    // `scan` has already checked a draft that it lends.
+    // `scan` has already checked a total that it lends.
     const { lent } = item;
     if (lent !== undefined) return node.leave({ event, topic: null, kept: keptDraft(table, item, lent, place) });
     const value = storable(item.value, 'the value');
@@ -173,14 +173,15 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
   };
 }
 
+/** Its members are declared, so that each is written once. */
 class KeptItem implements KeptValue {
-  readonly table: string;
-  readonly key: string;
-  readonly value: unknown;
-  readonly rankMs: number;
-  readonly history: HistoryChange | undefined;
-  readonly #item: Item;
-  readonly #place: string;
+  declare readonly table: string;
+  declare readonly key: string;
+  declare readonly value: unknown;
+  declare readonly rankMs: number;
+  declare readonly history: HistoryChange | undefined;
+  declare private readonly item: Item;
+  declare private readonly place: string;
 
   /** @param value  a copy of the item's @param place  where the redrive of its dead letter continues */
   constructor(table: string, item: Item, value: unknown, place: string, history: HistoryChange | undefined) {
@@ -189,16 +190,16 @@ class KeptItem implements KeptValue {
     this.value = value;
     this.rankMs = item.rankMs;
     this.history = history;
-    this.#item = item;
-    this.#place = place;
+    this.item = item;
+    this.place = place;
   }
 
   get partial(): boolean {
-    return isPartial(this.#item);
+    return isPartial(this.item);
   }
 
   toEvent(): CloudEvent {
-    return lastingLetterOf(withValue(this.#item, this.value), this.#place);
+    return lastingLetterOf(withValue(this.item, this.value), this.place);
   }
 }
 

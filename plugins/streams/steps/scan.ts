@@ -8,7 +8,8 @@
 
 import { fields, partitionCheck } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { asResultOf } from '../item.ts';
+import { charsMaxOf } from '../../../core/events/state/kept-values.ts';
+import { asResultOf, type LentValue } from '../item.ts';
 import { Seed } from '../seed.ts';
 import { NAME_OPTION, type StepKind, userFunction, validated } from '../step.ts';
 import { storable } from '../stored.ts';
@@ -40,16 +41,36 @@ export const scan = {
             if (cell?.changedIn !== state.table.batch) checkPartition(key, node.partition);
             const before = seed.orStored(totals.valueIn(cell, timeMs));
             const isObject = typeof before === 'object';
-            // Null unless the total is a draft. Without a key it never is: `keep` would discard it, and a discard needs its own copy.
-            const drafted = isObject && isOnlyKept && key !== '' ? addToDraft(add, before, item, state) : null;
+            // `keep` would discard a total without a key, and a discard needs its own copy.
+            const lends = isOnlyKept && key !== '';
+            const drafted = isObject && lends ? addToDraft(add, before, item, state) : null;
             const total = drafted === null ? add(isObject ? copyOf(before) : before, item.value, item) : drafted.total;
             const stored = drafted === null ? storable(total, 'the total') : total;
             const newestMs = totals.write(state, key, cell, stored, timeMs);
             if (newestMs > timeMs) order.onOlderValue(node.nowMs);
-            node.next(asResultOf(item, total, newestMs, drafted?.lent ?? undefined));
+            const isLent = lends && typeof stored === 'object' && stored !== null;
+            const lent = isLent ? (drafted?.lent ?? new StoredTotal(stored)) : undefined;
+            node.next(asResultOf(item, total, newestMs, lent));
           },
         };
       },
     };
   },
 } satisfies StepKind;
+
+/** Nothing changes a total in the state, so `keep` needs no second check and no copy. */
+class StoredTotal implements LentValue {
+  declare readonly charsMax: number;
+  declare private readonly total: unknown;
+
+  constructor(total: unknown) {
+    this.charsMax = charsMaxOf(total);
+    this.total = total;
+  }
+
+  read(): unknown {
+    return this.total;
+  }
+
+  expectRead(): void {}
+}
