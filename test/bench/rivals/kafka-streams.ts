@@ -34,7 +34,12 @@ export async function measureKafkaStreams(
   const broker = await startApacheKafka({ java: ['-Xmx1g'], config: BROKER_CONFIG });
   try {
     const allRounds = WARM_UP_ROUNDS + rounds;
-    const flags = ['-Xmx1g', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error', ...classPath];
+    const flags = [
+      '-Xmx1g',
+      '--enable-native-access=ALL-UNNAMED',
+      '-Dorg.slf4j.simpleLogger.defaultLogLevel=error',
+      ...classPath,
+    ];
     // A new key mixes the times of the old partitions, and a join may read one input ahead. With a grace of one round, no bid is late.
     const graceMs = ['rekeyed', 'early', 'join'].includes(load) ? bids : 0;
     const settings = {

@@ -19,8 +19,8 @@ type Round = (round: number) => Promise<number>;
 type Prepare = (app: App, task: Task) => Promise<Round>;
 
 const LOADS: Record<DashboardLoad, Prepare> = {
-  dashboard: (app, task) => backlog(app, task, { hits: task.bids / 10, sites: 1, everyMs: 20_000 }),
-  sites: (app, task) => backlog(app, task, { hits: task.bids / 20, sites: 1000, everyMs: 1000 }),
+  dashboard: (app, task) => backlog(app, task, { hits: task.bids / 2, sites: 1, everyMs: 20_000 }),
+  sites: (app, task) => backlog(app, task, { hits: task.bids / 10, sites: 1000, everyMs: 1000 }),
   backfill,
   'live-20': (app) => live(app, 20),
   'live-2000': (app) => live(app, 2000),
