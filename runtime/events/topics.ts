@@ -3,7 +3,7 @@
 export { membersOfGroup } from './topics/admin/group-members.ts';
 export { acceptLosses, type FoundLoss, findLosses, type LossReport } from './topics/admin/losses.ts';
 export type { GroupSummary, TopicSummary } from './topics/admin/summaries.ts';
-export { encodeEvents, eventFault, readEvents } from './topics/batches.ts';
+export { encodeEvents, eventBytes, eventFault, readEvents } from './topics/batches.ts';
 export { type ConsumeHost, consume } from './topics/consume/consume.ts';
 export { type DeliveryOf, EventConsumer } from './topics/consume/consumer.ts';
 export {

@@ -29,6 +29,7 @@ import type { ConsumerOptions, DefinitionsOf } from '../events/topics.ts';
 import {
   type Decode,
   encodeEvents,
+  eventBytes,
   eventFault,
   MemberSource,
   PUBLISH_EVENTS_MAX,
@@ -194,11 +195,12 @@ export class MemoryEventLog implements EventLogAccess {
         clock,
         warn: (text) => this.#log.warn(text),
       },
-      stored: (given, place) => {
+      stored: (given, partition, offset) => {
         const timeMs = Math.floor(clock.now());
-        const { event, bytes } = asStored(given, { ...place, topic: name, timeMs });
-        cleanups[place.partition]?.note(place.offset, { timeMs, bytes });
-        return event;
+        return asStored(given, { topic: name, partition, offset, timeMs }).map(({ event, bytes }, at) => {
+          cleanups[partition]?.note(offset + at, { timeMs, bytes });
+          return event;
+        });
       },
     });
     this.#topics.set(name, topic);
@@ -219,19 +221,26 @@ interface EventLocation {
 }
 
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false };
+const BATCH_BYTES = 1 << 20;
 
-/** What a reader of the durable log would get, and what it takes there. @throws EventFormatError */
-function asStored(given: CloudEvent, { topic, partition, offset, timeMs: nowMs }: EventLocation) {
-  const bytes = Buffer.from(encodeEvents([given], { stamp: NO_PRODUCER, nowMs }));
+/** What a reader of the durable log would get, and each event's share of its batch. @throws EventFormatError */
+function asStored(given: readonly CloudEvent[], place: EventLocation): { event: CloudEvent; bytes: number }[] {
+  const { topic, partition, offset, timeMs: nowMs } = place;
+  if (given.length > 1 && given.reduce((sum, event) => sum + eventBytes(event), 0) > BATCH_BYTES) {
+    const half = given.length >>> 1;
+    const later = { ...place, offset: offset + half };
+    return [...asStored(given.slice(0, half), place), ...asStored(given.slice(half), later)];
+  }
+  const bytes = Buffer.from(encodeEvents(given, { stamp: NO_PRODUCER, nowMs }));
   // A batch begins with its first offset.
   bytes.writeBigInt64BE(BigInt(offset));
   const onProblem = (text: string): never => {
     throw new Error(text);
   };
-  const event: CloudEvent = readEvents({ bytes, aborted: [] }, { topic, partition, from: 0, onProblem })
-    .next()
-    .value.event();
-  return { event, bytes: bytes.length };
+  const share = Math.ceil(bytes.length / given.length);
+  return readEvents({ bytes, aborted: [] }, { topic, partition, from: 0, onProblem })
+    .map((logged) => ({ event: logged.event(), bytes: share }))
+    .toArray();
 }
 
 /** Events per read, regardless of their size. */

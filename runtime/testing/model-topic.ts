@@ -73,8 +73,8 @@ interface ModelTopicOptions {
   };
   /** Why an event can never be stored; null: it can. Default: all can. */
   readonly faultOf?: (event: CloudEvent) => string | null;
-  /** What readers get for an event. Default: the same object. */
-  readonly stored?: (event: CloudEvent, place: { readonly partition: number; readonly offset: number }) => CloudEvent;
+  /** What readers get for the events that a partition gains from `offset` on. Default: the same objects. */
+  readonly stored?: (events: readonly CloudEvent[], partition: number, offset: number) => Iterable<CloudEvent>;
 }
 
 /** What one part has added to the disk and to the windows, and what it has left out. */
@@ -348,9 +348,10 @@ export class ModelTopic implements Propagator {
   /** Appends the events that are not duplicates, and notes in `appended` what an abort has to undo. */
   #append(events: readonly CloudEvent[], appended: Appended): void {
     const { dedupe, stored } = this.#options;
+    const fresh = new Map<number, CloudEvent[]>();
     for (const event of events) {
       const partition = this.#partitionOfEvent(event);
-      const [entries = [], window] = [this.disk[partition], dedupe?.windows[partition]];
+      const window = dedupe?.windows[partition];
       if (dedupe !== undefined && window?.hasRoomFor([event], dedupe.clock.now()) === false)
         throw fullWindowError(this.topic, partition, events);
       if (dedupe !== undefined && window !== undefined && !isNewlyEmitted(event, this.topic)) {
@@ -362,8 +363,12 @@ export class ModelTopic implements Propagator {
         window.add(identity, nowMs, true);
         appended.ids.push([window, identity]);
       }
-      entries.push(stored?.(event, { partition, offset: entries.length }) ?? event);
+      fresh.getOrInsertComputed(partition, () => []).push(event);
+    }
+    for (const [partition, given] of fresh) {
+      const entries = this.disk[partition] ?? [];
       appended.partitions.add(partition);
+      for (const event of stored?.(given, partition, entries.length) ?? given) entries.push(event);
     }
   }
 

@@ -1,5 +1,5 @@
 /**
- * Turns the output of a batch or tick into one outcome, which the executor hands to the committer.
+ * Turns the output of a batch or tick into one outcome, which the loop hands to the committer.
  *
  * The outcome has the changed entries, the kept values, the emitted events, and the dead letters of all that the batch has given up.
  * Its events include the given-up ones, so one commit stores a dead letter and moves the offset past its event.
@@ -129,7 +129,7 @@ export class BatchOutcomes {
 
   /**
    * If the commit is refused, the committer asks `blameResult` whether another run of the batch can do better. It can in two cases:
-   * - The batch has given up events, whose dead letters may be the cause. Each of those events then runs alone, and the executor gives it up.
+   * - The batch has given up events, whose dead letters may be the cause. Each of those events then runs alone, and fates.ts gives it up.
    * - A topic refuses what a result has led to. That result then fails alone (refused-results.ts).
    */
   #blameOf({ results }: BatchOutput, failed: GivenUpEvents): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {

@@ -5,11 +5,11 @@
  * Each event is applied completely, or undone (applier.ts). If an operator throws on one, the events before it stay applied, and the
  * event is not retried. It is *given up*: it becomes a dead letter, or is skipped, as `onPoison` says. One of two parts does that:
  *
- *   who          | when                                 | the later events of its partition
- *   its batch    | usually                              | continue in this batch, whose commit has the dead letter (failed-events.ts)
- *   the executor | `mayGiveUp` or `isOwnFault` is false | are left for a later batch, so that none overtakes it
+ *   who       | when                                 | the later events of its partition
+ *   its batch | usually                              | continue in this batch, whose commit has the dead letter (failed-events.ts)
+ *   fates.ts  | `mayGiveUp` or `isOwnFault` is false | are left for a later batch, so that none overtakes it
  *
- * With `park` and `stop`, the executor parks the event instead of giving it up.
+ * With `park` and `stop`, fates.ts parks the event instead of giving it up.
  *
  * Bound (E642): a batch ends before the event that would bring it above `changesMax` outputs and changed keys. It also ends once its
  * outputs take `BYTES_MAX`, it has given up `FAILED_MAX` events, or it has run for `msMax`.
@@ -84,7 +84,7 @@ export interface FailedEvent extends Position {
   /** The operator that has thrown. */
   readonly by?: StepName;
   readonly thrown?: StepThrow;
-  /** If false, the executor decides about it, and its partition has stopped there. */
+  /** If false, fates.ts decides about it, and its partition has stopped there. */
   readonly isGivenUp: boolean;
 }
 
@@ -351,7 +351,7 @@ class BatchRun implements BatchResult {
     return this.#fail(outcome, events, input);
   }
 
-  /** Gives the event up, or leaves it to the executor. batches.ts makes the dead letter from `failed`. */
+  /** Gives the event up, or leaves it to fates.ts. batches.ts makes the dead letter from `failed`. */
   #fail(outcome: Failed, events: InputEvents, input: number): Next {
     const isGivenUp = this.#batch.inputs[input]?.mayGiveUp === true && isOwnFault(outcome);
     this.failed.push({ input, at: events.at, delivery: events.delivery(), isGivenUp, ...reasonOf(outcome) });
@@ -445,7 +445,7 @@ type Failed = Exclude<Applied, string>;
 
 /**
  * Whether an operator has thrown because of this event. A full state would fail the later events too, although the next batch may have
- * room again. And an event whose result waits for an unavailable target has not thrown: the executor retries it.
+ * room again. And an event whose result waits for an unavailable target has not thrown: fates.ts retries it.
  */
 function isOwnFault(outcome: Failed): boolean {
   if (!hasThrown(outcome)) return false;
