@@ -139,13 +139,37 @@ t('new partitions that get no event close their windows by idleMs', async () => 
   await eventually(async () => (await readVisible(runtime, 'out', () => {})) === KEYS.length);
 });
 
-t('a window by another part keeps its groups whole when its topic grows', async () => {
+t('a window by another part is refused, and grows once you follow the advice', async () => {
   const { options } = OPERATORS.months;
-  const runtime = await onLog([pipelineOf('count', { use: 'window', options: { ...options, by: 'subject' } })], 1);
-  const bySubject = (events: typeof FIRST) => events.map((event) => ({ ...event, subject: event.partitionkey ?? '' }));
-  await feed(runtime, bySubject(FIRST));
+  let runtime = await onLog([pipelineOf('count', { use: 'window', options: { ...options, by: 'subject' } })], 1);
+  await feed(
+    runtime,
+    FIRST.map(({ partitionkey = '', ...event }) => ({ ...event, subject: partitionkey })),
+  );
+  await assert.rejects(
+    grow(runtime, 4),
+    /keeps it by subject.* key of the topic's events, deploy the operator without "by"/,
+  );
+  const pipelines = [pipelineOf('count', OPERATORS.months)];
+  runtime = await onLog(pipelines, 1);
   await grow(runtime, 4);
-  await feed(runtime, bySubject([...SECOND, ...THIRD]));
+  await feed(runtime, [...SECOND, ...THIRD]);
+  const wanted = await expected(pipelines);
+  // The window cannot know that the keys are the same, so it marks the month of the change.
+  const unmarked = (await finalResults(runtime, wanted.length, false)).map((one) => one.replace(',"partial":true', ''));
+  assert.equal(unmarked, wanted);
+});
+
+t('so is one without open state, whose groups would be split until the next start', async () => {
+  const window = { use: 'window', options: { ...OPERATORS.months.options, by: 'subject' } };
+  await assert.rejects(grow(await onLog([pipelineOf('count', window)], 1), 4), /keyBy with "by": "subject" before it/);
+  const runtime = await onLog([pipelineOf('count', { use: 'keyBy', options: { by: 'subject' } }, window)], 1);
+  await grow(runtime, 4);
+  const events = [...FIRST, ...SECOND, ...THIRD];
+  await feed(
+    runtime,
+    events.map(({ partitionkey = '', ...event }) => ({ ...event, subject: partitionkey })),
+  );
   const wanted = await expected([pipelineOf('count', OPERATORS.months)]);
   assert.equal(await finalResults(runtime, wanted.length, false), wanted);
 });

@@ -23,6 +23,7 @@ import { meetingIn } from '../../../core/events/plan/meeting-keys.ts';
 import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { movesHome } from '../../../core/events/state/stray-records.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
+import { needsMerge } from '../../pipelines/base/config/merged-operators.ts';
 import { builtInUrl } from '../../pipelines/base/plugins/built-in.ts';
 import { withRecords } from '../../pipelines/event-path/intake/home-writer.ts';
 import { hostOf } from '../operators/links.ts';
@@ -75,7 +76,11 @@ export async function refusalOf(
   const operators = growth.from === 1 ? await withTrial(parts) : placedOperatorsOf(parts);
   const obstacles = new Obstacles(operators, growth, leftBehindBy);
   await readChanges(parts, obstacles);
-  return obstacles.refusal === null ? await refusalOfWaiting(parts, growth) : `its ${obstacles.refusal}`;
+  if (obstacles.refusal !== null) return `its ${obstacles.refusal}`;
+  // Only a start gives it a merge. Until then, each new partition would have its own part of each group.
+  if (meeting !== null && needsMerge(config, growth.to))
+    return `its operator ${config.operators[meeting.at]?.use} needs the events of all partitions. Put the operator keyBy with "by": "${meeting.by}" before it, deploy that, and repeat the growth`;
+  return await refusalOfWaiting(parts, growth);
 }
 
 /** The part of `refusalOf` that is quick enough to repeat while the topic's writes are paused. */

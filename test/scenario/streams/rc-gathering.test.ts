@@ -62,6 +62,16 @@ t('four partitions give the results of one, also if the configuration does not n
   assert.equal(await resultsOf(app), wanted);
 });
 
+t("a new topic's partitions decide whether a pipeline gathers, whatever its place in the rc file", async () => {
+  const wanted = await inOnePartition();
+  const app = await deploy(4, SITE_OPERATORS);
+  await feed(app, SITE_EVENTS);
+  assert.equal(await resultsOf(app), wanted);
+  await site.close();
+  for (const { name, topic } of (await deploy(1, SITE_OPERATORS)).pipelines.config.pipelines)
+    assert.is(topic, 'in', name);
+});
+
 t('a deploy that begins to gather joins the parts of each open window', async () => {
   const { join: _, lookup: __, ...windows } = SITE_OPERATORS;
   const wanted = await inOnePartition();
