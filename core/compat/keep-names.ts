@@ -1,10 +1,10 @@
 /**
- * Up to release 0.1.2, a definition's `keep` was the pipeline `<name>.handler`, with a topic of that name. Up to release 0.1.4, that topic
+ * Up to release 0.1.2, a stream's `keep` was the pipeline `<name>.handler`, with a topic of that name. Up to release 0.1.4, that topic
  * still got a copy of each value if something read it, as `<name>.merged` got one of each input. Stored data may have all three.
  */
 
 import { handlerPipelineOf, inputsOf, type PipelineShape } from '../events/plan/config-shape.ts';
-import { definedSteps, isMergedDefinition } from '../events/plan/outline.ts';
+import { definedSteps, isMergedStream } from '../events/plan/outline.ts';
 
 /** Only a `keep` without a name was such a pipeline. */
 export function hasKeep(pipeline: unknown): boolean {
@@ -24,7 +24,7 @@ export function formerTopicsOf(pipeline: PipelineShape): readonly FormerTopic[] 
     instead: `a topic that ${name} writes with to() beside its keep()`,
   };
   const ofMerge = { topic, instead: `the inputs of ${name}, or a topic that it writes with to()` };
-  return [...(hasKeep(pipeline) ? [ofKeep] : []), ...(isMergedDefinition(pipeline) ? [ofMerge] : [])];
+  return [...(hasKeep(pipeline) ? [ofKeep] : []), ...(isMergedStream(pipeline) ? [ofMerge] : [])];
 }
 
 /** A problem for each such topic that the pipeline reads, because it would wait there for ever. */

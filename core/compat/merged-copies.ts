@@ -1,5 +1,5 @@
 /**
- * Up to release 0.1.4, a definition's merge could store a copy of each event in `<name>.merged`, with two attributes of its own. Such copies
+ * Up to release 0.1.4, a stream's merge could store a copy of each event in `<name>.merged`, with two attributes of its own. Such copies
  * still come from a backlog, from dead letters and from delayed events.
  */
 
@@ -10,7 +10,7 @@ import type { InputPosition, MergePosition } from '../events/groups/merge-positi
 export const COPY_ID = 'copy';
 /** The topic that the event comes from. */
 const INPUT_ATTRIBUTE = 'streaminput';
-/** The time that it had there, if the definition has its own. */
+/** The time that it had there, if the stream has its own. */
 const TIME_ATTRIBUTE = 'streamtime';
 
 const PAST_ALL = Number.MAX_SAFE_INTEGER;

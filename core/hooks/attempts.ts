@@ -25,7 +25,7 @@ export interface AttemptInfo {
   readonly startedAtMs: number;
   /** The trace of the event that has caused the work. */
   readonly traceparent: string | undefined;
-  /** @internal Set for a definition: a call of `mapAsync`, or another step that has thrown. No metric counts the latter. */
+  /** @internal Set for a stream: a call of `mapAsync`, or another step that has thrown. No metric counts the latter. */
   readonly ofStep?: 'call' | 'throw';
 }
 

@@ -1,4 +1,4 @@
-/** The internal interface between a backfill and the steps of a definition. plugins/streams/backfill implements it. */
+/** The internal interface between a backfill and the steps of a stream. plugins/streams/backfill implements it. */
 
 import type { Branch, StepGraph } from '../events/backfill/branch.ts';
 import type { MissedEvents } from '../events/backfill/missed-events.ts';
@@ -43,7 +43,7 @@ export interface WantedShadow {
 }
 
 export interface StepMove {
-  /** The prefix of the step's entries in the backfill's table, and in the definition's. */
+  /** The prefix of the step's entries in the backfill's table, and in the stream's. */
   readonly from: string;
   readonly to: string;
   /** The step keeps its entries, and these join them. Otherwise `to` is a new generation. */
@@ -77,14 +77,14 @@ export interface BackfillRecipe<Context, Operator> {
   listIn(table: ListedTable, nowMs: number): StepNotes | string;
   /** @param list  from `listIn` */
   planSwitch(list: StepNotes, wanted: WantedSwitch): SwitchPlan;
-  /** Null for a step without rows. `prefix` is that in the definition's table, and `shadowPrefix` that in the backfill's. */
+  /** Null for a step without rows. `prefix` is that in the stream's table, and `shadowPrefix` that in the backfill's. */
   rowsOf(list: StepNotes, step: string): (StoredRows & { readonly shadowPrefix: string }) | null;
   /** The entry by which a table remembers a window of its history. Null if it has no state. */
   entryOfWindow(list: StepNotes, kept: { readonly table: string; readonly key: string }, window: string): string | null;
 }
 
 export interface ListedTable {
-  /** The value of its `DEFINITION_ENTRY`. */
+  /** The value of its `STEP_LIST_ENTRY`. */
   readonly stored: ReturnType<StateTable['peek']>;
   readonly hasHadEvents: boolean;
   /** From `latestMsIn`, if that is known. */

@@ -1,5 +1,5 @@
 /**
- * A group at an external broker for a definition that merges. The merge reads all partitions itself, so the group assigns no work. It
+ * A group at an external broker for a stream that merges. The merge reads all partitions itself, so the group assigns no work. It
  * keeps other apps out, and has a copy of the position: for the broker's tools, and for an ensemble that has none.
  */
 

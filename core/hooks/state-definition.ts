@@ -4,7 +4,7 @@
  * State without the entry counts as current. A change never stops the operator: it is logged once, with what it does to open state.
  */
 
-import { DEFINITION_ENTRY } from '../events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../events/operators/state-log.ts';
 import type { StateStore } from '../events/operators/state-table.ts';
 import { differences, isPlain } from '../events/plan/differences.ts';
 import type { PluginLog } from './steps.ts';
@@ -55,9 +55,9 @@ export class StateDefinition<Options extends object> {
 
   /** Call it before you change the state. @returns the options that the state had, as JSON values, if they were others */
   record(state: StateStore): Options | null {
-    const stored = state.get(DEFINITION_ENTRY);
+    const stored = state.get(STEP_LIST_ENTRY);
     if (stored === this.text) return null;
-    state.put(DEFINITION_ENTRY, this.text);
+    state.put(STEP_LIST_ENTRY, this.text);
     const earlier = this.#differing(stored);
     if (earlier !== null) this.#report(earlier.change);
     return earlier?.options ?? null;
@@ -65,7 +65,7 @@ export class StateDefinition<Options extends object> {
 
   /** As `record`, but it changes nothing. */
   earlier(state: StateStore): Options | null {
-    return this.#differing(state.get(DEFINITION_ENTRY))?.options ?? null;
+    return this.#differing(state.get(STEP_LIST_ENTRY))?.options ?? null;
   }
 
   #differing(stored: unknown): { readonly options: Options; readonly change: DefinitionChange } | null {

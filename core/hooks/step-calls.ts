@@ -1,5 +1,5 @@
 /**
- * What the runtime and a definition with `mapAsync` know of each other (E650). The definition takes an event up to its last call, and the
+ * What the runtime and a stream with `mapAsync` know of each other (E650). The stream takes an event up to its last call, and the
  * runtime makes each call an attempt.
  *
  *     event ──prepare──▶ steps without state ⇄ calls ──▶ prepared ──in its batch──▶ the other steps
@@ -63,7 +63,7 @@ export interface PrepareScope {
 export interface Prepared {
   /** An estimate of the memory that it holds. */
   readonly bytes: number;
-  /** Set if a step has failed. The definition throws that when it gets the event. */
+  /** Set if a step has failed. The stream throws that when it gets the event. */
   readonly failure?: { readonly error: unknown };
   /** Frees it on its worker thread. */
   release?(): void;

@@ -1,4 +1,4 @@
-/** The error of a definition's step. Its dead letter has the message, and the hook `attempted` gets the step and the cause. */
+/** The error of a stream's step. Its dead letter has the message, and the hook `attempted` gets the step and the cause. */
 
 import { messageOf } from '../kit/errors.ts';
 

@@ -1,4 +1,4 @@
-/** A definition's `keep` with a name is the table `<pipeline>/<name>`. No pipeline has a slash in its name. */
+/** A stream's `keep` with a name is the table `<pipeline>/<name>`. No pipeline has a slash in its name. */
 
 /** @param table  '' for the unnamed one */
 export function tableNameOf(pipeline: string, table: string): string {

@@ -30,7 +30,7 @@ import {
   identityOfEntry,
   inspectSeen,
   uncount,
-} from './shared/duplicates.ts';
+} from '../streams/matching/duplicates.ts';
 import { inTimeOrder } from './shared/time-order.ts';
 
 const shape = {

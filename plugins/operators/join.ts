@@ -45,8 +45,8 @@ import { JoinSides } from '../../core/events/notices/join-sides.ts';
 import { type CellStore, opened } from '../../core/events/operators/cells.ts';
 import { AHEAD_FIELD, aheadRulesOf, DISCARDED_FIELD, setAside } from '../../core/hooks/keyed-operators.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
-import { keyOfJoinEntry, type Side, SingleValues, type Waiting } from './shared/join-values.ts';
-import { idOfPair, JOIN_EFFECTS, Joining, sidesAlone } from './shared/joining.ts';
+import { keyOfJoinEntry, type Side, SingleValues, type Waiting } from '../streams/matching/join-values.ts';
+import { idOfPair, JOIN_EFFECTS, Joining, sidesAlone } from '../streams/matching/joining.ts';
 
 const ms = { min: 0, max: 1e12, whole: true };
 

@@ -42,7 +42,7 @@ import {
   MissedRows,
   ROW_EFFECTS,
   RowHistory,
-} from './shared/rows.ts';
+} from '../streams/matching/rows.ts';
 import { inTimeOrder } from './shared/time-order.ts';
 
 const shape = {

@@ -1,4 +1,4 @@
-/** Runs a definition's function, and notes each step that it asks for. */
+/** Runs a stream's function, and notes each step that it asks for. */
 
 import { messageOf, type TopicRef } from 'threadkeeper/plugin';
 import { topicName } from '../../core/hooks/topic-definition.ts';

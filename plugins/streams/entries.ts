@@ -4,7 +4,7 @@ import type { StateStore } from 'threadkeeper/plugin';
 import { joinedRecords, READ_ENTRY, type ReadRecord } from '../../core/events/backfill/read-record.ts';
 import { adoptEntry } from '../../core/events/operators/moved-entries.ts';
 import { isShared } from '../../core/events/operators/shared-entries.ts';
-import { DEFINITION_ENTRY } from '../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../core/events/operators/state-log.ts';
 import { KINDS, type Kind, kindOf } from './kinds.ts';
 import { LACK_ENTRY } from './partial.ts';
 import { keyOfPostponed } from './postponed.ts';
@@ -30,8 +30,8 @@ export const ENTRIES: Required<StepEntries> = {
     adopt(entry, table) {
       if (entry.name === READ_ENTRY) return adoptRecord(entry.value as ReadRecord, table);
       const owner = ownerOf(entry.name);
-      const [from, to] = [entry.source, table].map((one) => one?.get(DEFINITION_ENTRY) as Layout | undefined);
-      if (entry.name === DEFINITION_ENTRY) return table.put(entry.name, joinedLayout(to, entry.value as Layout));
+      const [from, to] = [entry.source, table].map((one) => one?.get(STEP_LIST_ENTRY) as Layout | undefined);
+      if (entry.name === STEP_LIST_ENTRY) return table.put(entry.name, joinedLayout(to, entry.value as Layout));
       if (owner === null) return adoptEntry(entry, table);
       const [adopt, prefix] = [owner.entries.moves?.adopt ?? adoptEntry, movedPrefix(owner.prefix, from, to)];
       if (prefix !== null) adopt({ ...entry, name: owner.name, outOfOrderMs: 0 }, partOfState(table, prefix));
@@ -59,7 +59,7 @@ function adoptRecord(record: ReadRecord, table: StateStore): void {
 
 /** No step reads such a generation. A crash in a backfill's switch may have left only a part of it, so its kind's rules don't hold. */
 function isLeftOver(entry: string, table: StateStore): boolean {
-  const layout = table.get(DEFINITION_ENTRY) as Layout | undefined;
+  const layout = table.get(STEP_LIST_ENTRY) as Layout | undefined;
   return layout !== undefined && !layout.steps.some((step) => entry.startsWith(prefixOf(step)));
 }
 

@@ -1,10 +1,9 @@
-/** What follows from a definition's steps as a whole: their names, the rules of its clock, and whether its inputs have to be merged. */
+/** What follows from a stream's steps as a whole: their names, the rules of its clock, and whether its inputs have to be merged. */
 
 import { ringHash } from 'threadkeeper/plugin';
 import { USUAL_AHEAD_MS } from '../../core/events/operators/event-clock.ts';
 import type { StepOutline } from '../../core/events/operators/step-counts.ts';
 import type { Discarded } from '../../core/hooks/keyed-operators.ts';
-import type { Keeping } from '../operators/window/closed-windows.ts';
 import type { Call } from './builder.ts';
 import { consumersOf, routesOf } from './deletions.ts';
 import { keepingOf } from './keeping.ts';
@@ -16,6 +15,7 @@ import { type SourcePlan, withTombstones } from './steps/from.ts';
 import { checkTables } from './tables.ts';
 import { takesTombstones } from './tombstones.ts';
 import { checkWindows } from './window-chains.ts';
+import type { Keeping } from './windows/closed-windows.ts';
 
 export interface Node extends Call, StepIdentity {
   readonly kind: Kind;

@@ -1,4 +1,4 @@
-/** Tells the runtime how to put the inputs of a definition in order. It passes their events on as they are. */
+/** Tells the runtime how to put the inputs of a stream in order. It passes their events on as they are. */
 
 import { type CloudEvent, type Generator, NonRetryableError, type StepRecipe } from 'threadkeeper/plugin';
 import type { MergedInput } from '../../core/hooks/merge-access.ts';

@@ -1,7 +1,7 @@
 /** Finds the windows whose results go only to tables. Those can take a late value, because a new result replaces the old one (E840). */
 
-import type { Keeping } from '../operators/window/closed-windows.ts';
 import type { Call } from './builder.ts';
+import type { Keeping } from './windows/closed-windows.ts';
 
 /** Behind these, a result keeps its key and its rank, and nothing adds it up. */
 export const KEEPS_KEYS: readonly string[] = ['map', 'filter', 'tap', 'merge'];

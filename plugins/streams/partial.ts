@@ -7,9 +7,9 @@
  */
 
 import type { StateStore } from 'threadkeeper/plugin';
-import { spanOfId } from '../operators/window/results.ts';
 import { type Item, withCause } from './item.ts';
 import type { EarlierStep, StepState } from './step.ts';
+import { spanOfId } from './windows/results.ts';
 
 export const LACK_ENTRY = '!lacks';
 

@@ -1,5 +1,5 @@
 /**
- * Turns the options of a definition's steps into text, for two comparisons. `config plan` compares a deploy with what runs. A worker thread
+ * Turns the options of a stream's steps into text, for two comparisons. `config plan` compares a deploy with what runs. A worker thread
  * compares its options with the app's (E688): it runs the module again, and may compute others, because it has no command line.
  */
 

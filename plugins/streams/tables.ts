@@ -34,7 +34,7 @@ export function checkTables(nodes: readonly Node[]): void {
   }
 }
 
-/** The filters that need `deletes` only if their topic is compacted, which the definition cannot know. */
+/** The filters that need `deletes` only if their topic is compacted, which the stream cannot know. */
 export function undecidedFiltersOf(nodes: readonly Node[]): readonly UndecidedFilter[] {
   return nodes.flatMap((filter) => {
     const [table] = filter.plan.isUndecided ? tablesOfFilter(filter, nodes) : [];

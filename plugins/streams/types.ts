@@ -553,11 +553,11 @@ type TableNamed<Table, Name> =
       : never
     : never;
 
-/** The tables of a definition. Without a type for any of them, `kept` takes any name. */
+/** The tables of a stream. Without a type for any of them, `kept` takes any name. */
 export interface Tables<Table extends NamedTable> {
   /**
    * Returns a `keep` with a name, for `stateOf`, `states`, `stateOf$`, `states$`, `historyOf` and `setState`.
-   * @throws RangeError if the definition has none with that name
+   * @throws RangeError if the stream has none with that name
    */
   kept<Name extends [Table] extends [never] ? string : Table['~name']>(
     name: Name,

@@ -5,9 +5,9 @@
 
 import type { ResultFlow, WindowEnds } from '../../core/events/plan/step-flow.ts';
 import { splitText } from '../../core/events/plan/window-results.ts';
-import { type GridOptions, gridOf, hasZonePart } from '../operators/window/grids.ts';
 import type { EarlierStep } from './step.ts';
 import type { SourcePlan } from './steps/from.ts';
+import { type GridOptions, gridOf, hasZonePart } from './windows/grids.ts';
 
 /** Behind these, a result still has its time. */
 const KEEP_TIMES = ['map', 'mapAsync', 'filter', 'tap', 'flatMap', 'keyBy', 'merge', 'dedupe', 'lookup', 'expiry'];

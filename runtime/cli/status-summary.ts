@@ -98,7 +98,7 @@ function failedOf({ work, queue }: Flow): number {
 
 function remarksOf(flow: Flow): readonly string[] {
   const { generator, generated, steps = [] } = flow;
-  // A definition's merge is its generator, but only passes on the events of its inputs.
+  // A stream's merge is its generator, but only passes on the events of its inputs.
   const isMerged = steps.some(({ kind, topic }) => kind === 'from' && topic !== flow.topic);
   return [...(generator === 'no generator' || isMerged ? [] : [`${generated} generated`]), ...obstaclesOf(flow)];
 }

@@ -20,7 +20,7 @@ type Run =
   | { readonly type: 'failed'; readonly problem: string }
   | { readonly type: 'cancelled' };
 
-/** By definition, the last backfill that this page has started. It goes on while you look at other views. */
+/** By stream, the last backfill that this page has started. It goes on while you look at other views. */
 const runs = new Map<string, Run>();
 
 /** A backfill ends with its request, so the browser asks before it leaves the page. */

@@ -132,8 +132,8 @@ function edgesOf(pipeline: PipelineCard, dashboard: Dashboard): readonly Edge[] 
 }
 
 /**
- * What comes before a pipeline: the topics that its generator merges, that generator, and the topics that it reads. A definition's
- * merge and its topic `<name>.merged` are internal, so the definition's inputs take their place.
+ * What comes before a pipeline: the topics that its generator merges, that generator, and the topics that it reads. A stream's
+ * merge and its topic `<name>.merged` are internal, so the stream's inputs take their place.
  */
 function sourcesOf(pipeline: PipelineCard, { pipelines }: Dashboard) {
   const shown = (topic: string) => pipelines.find((one) => one.topic === topic && mergesItself(one))?.inputs ?? [topic];

@@ -1,4 +1,4 @@
-/** What a definition keeps: a kept table for each `keep`, and charts of one key's history. */
+/** What a stream keeps: a kept table for each `keep`, and charts of one key's history. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -35,7 +35,7 @@ export function KeptTables({ pipeline, params, refresh }: KeptTablesProps): JSX.
   const chosen = tables.find((one) => one.name === params.table) ?? tables.find((one) => one.name === '') ?? tables[0];
   if (chosen === undefined) return null;
   const table = tableNameOf(name, chosen);
-  // A definition has one backfill at a time.
+  // A stream has one backfill at a time.
   const isBusy = isBackfilling(name) || notices.some(({ code }) => code === 'backfilling');
   return (
     <section class="kept" aria-label="Kept tables">

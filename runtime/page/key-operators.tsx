@@ -43,7 +43,7 @@ export function HeldByOperators({
   );
 }
 
-/** A definition is one operator, which puts the step's name before the kind of each row. */
+/** A stream is one operator, which puts the step's name before the kind of each row. */
 function byStep(row: InspectedRow): InspectedRow {
   const [, step, kind] = (row.operator === 'steps' && /^(\S+): (.+)$/.exec(row.kind)) || [];
   return step === undefined || kind === undefined ? row : { ...row, operator: step, kind };

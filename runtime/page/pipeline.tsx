@@ -131,7 +131,7 @@ function Tiles({ pipeline, hasRuns }: { readonly pipeline: PipelineCard; readonl
   const tiles: Tile[] = isReader(pipeline) ? [...handlerTiles(pipeline, { hasRuns }), ...stateTiles(pipeline)] : [];
   if (!isReader(pipeline) && hasBacklog(pipeline))
     tiles.push(['Waiting', pipeline.work.waiting.toLocaleString(), 'in its inputs']);
-  // A definition's merge only passes on what its steps `from` count.
+  // A stream's merge only passes on what its steps `from` count.
   const isMerged = outline.isDefined && pipeline.inputs !== undefined;
   if (outline.generator !== null && !isMerged)
     tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);

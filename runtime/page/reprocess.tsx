@@ -59,7 +59,7 @@ function fromOf(start: string, time: string): ReprocessOptions['from'] | null {
   return start === ALL ? undefined : start === LEFT ? 'start' : 'end';
 }
 
-/** All steps of a definition are one operator. */
+/** All steps of a stream are one operator. */
 function operatorText(name: string): string {
   return name === 'steps' ? 'all its steps' : `operator ${name}`;
 }

@@ -1,4 +1,4 @@
-/** The worker threads of a definition, with the partitions of each. */
+/** The worker threads of a stream, with the partitions of each. */
 
 import type { JSX } from 'preact';
 import type { ThreadStatus } from '#core/events/operators/stream-status.js';

@@ -418,13 +418,13 @@ export class Pipelines {
     await this.maintenance.start();
   }
 
-  /** @internal @throws RangeError if the topic only stands for the inputs of a definition */
+  /** @internal @throws RangeError if the topic only stands for the inputs of a stream */
   checkStored(topic: string): void {
     const found = this.#running.services.topics.get(topic);
     if (found instanceof InputsTopic) found.refuse();
   }
 
-  /** @internal Whether the topic only stands for the inputs of a definition. */
+  /** @internal Whether the topic only stands for the inputs of a stream. */
   isUnstored(topic: string): boolean {
     return this.#running.services.topics.get(topic)?.isStored === false;
   }

@@ -1,5 +1,5 @@
 /**
- * Lets a definition begin or cease to merge from one topology to the next on the same znodes, as it does in a deploy (E795).
+ * Lets a stream begin or cease to merge from one topology to the next on the same znodes, as it does in a deploy (E795).
  * That is all that a topology has of the catalog: it checks no names, and reports nothing that is left behind.
  */
 
@@ -22,7 +22,7 @@ import { withChildren } from './map-tree.ts';
 import type { MapZnodes } from './map-znodes.ts';
 import type { MemoryEventLog } from './memory-event-log.ts';
 
-/** The definitions of the last topology. They are not in a znode, because tests compare those. */
+/** The streams of the last topology. They are not in a znode, because tests compare those. */
 const lastEntries = new WeakMap<MapZnodes, readonly CatalogEntry[]>();
 
 export function mergesCatalog(map: MapZnodes, eventLog: MemoryEventLog, seams: Seams): CatalogAccess {
@@ -50,7 +50,7 @@ export function mergesCatalog(map: MapZnodes, eventLog: MemoryEventLog, seams: S
           changes.map(({ after }) => after),
         );
       };
-      // A topology is never strict, so a definition that cannot be joined is held.
+      // A topology is never strict, so a stream that cannot be joined is held.
       return { ...ADMITTED, record };
     },
   };

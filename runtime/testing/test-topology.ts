@@ -13,7 +13,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { firstValueFrom, type Observable, Subject } from 'rxjs';
 import type { DeadLetter } from '../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
-import { definitionsMerging } from '../../core/events/plan/outline.ts';
+import { streamsMerging } from '../../core/events/plan/outline.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../core/events/results/unknown-pipeline.ts';
 import type { Plugin } from '../../core/hooks/define.ts';
@@ -179,7 +179,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   const znodeHost = new ZnodeHost(mapStore(znodes), record.log);
   const seams: Required<Seams> = { clock, random, log: record.log, startTimer: calls.startTimer };
   let pipelines: Pipelines | null = null;
-  eventLog.definitionsOf = (topic) => pipelines && definitionsMerging(topic, pipelines.declared);
+  eventLog.definitionsOf = (topic) => pipelines && streamsMerging(topic, pipelines.declared);
   const apps = new TopologyApps({ znodes, znodeHost, seams });
   const parts = { clock, startMs, znodes, znodeHost, seams, record, faults, calls, reports, frameMs, eventLog, stop };
   const tables = new AppTables({ storeDirectory: null, restoredFrom: undefined, keepsOthers: false, isPrivate: false });

@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Plugin } from '../../core/hooks/define.ts';
-import window from '../../plugins/operators/window/index.ts';
-import { groupOfPanes } from '../../plugins/operators/window/pane-names.ts';
+import window from '../../plugins/operators/window.ts';
+import { groupOfPanes } from '../../plugins/streams/windows/pane-names.ts';
 import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { hoppingOptions, LAST_STEP, PANE_AGGREGATES, play, playRest, storyOf } from '../support/hopping-stories.ts';
 import { operatorBench } from '../support/operator-bench.ts';

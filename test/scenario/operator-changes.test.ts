@@ -5,7 +5,7 @@ import { propertiesOf } from '../../core/kit/properties.ts';
 import dedupe from '../../plugins/operators/dedupe.ts';
 import join from '../../plugins/operators/join.ts';
 import lookup from '../../plugins/operators/lookup.ts';
-import window from '../../plugins/operators/window/index.ts';
+import window from '../../plugins/operators/window.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { operatorBench, second } from '../support/operator-bench.ts';
 import { start } from '../support/start-runtime.ts';

@@ -282,7 +282,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     'plugins/workflow/check/snapshot.ts',
   ),
   // It asks for the keys of a definition's entries before any step exists.
-  appFile('services/catalog/join-obstacles.ts', 'plugins/streams/entries.ts', 'plugins/operators/window/moves.ts'),
+  appFile('services/catalog/join-obstacles.ts', 'plugins/streams/entries.ts', 'plugins/streams/windows/moves.ts'),
   appFile('services/catalog/app-pipelines.ts', 'plugins/workflow/life/expiry.ts'),
   // It starts the app's own thread, which runs another one of it.
   appFile('start/define-app/shared-app.ts', 'runtime/app/start/own-thread/'),
@@ -306,10 +306,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   core('plugins/generators/topic-replay/', 'core/events/time/merge-queue.ts'),
   // It hashes long values, which is as pure as the rest.
-  { ...core('plugins/operators/window/distinct.ts', 'plugins/operators/window/', 'core/kit/json-text.ts'), node: true },
+  { ...core('plugins/streams/windows/distinct.ts', 'plugins/streams/windows/', 'core/kit/json-text.ts'), node: true },
   { ...core('plugins/streams/steps/twins.ts', 'plugins/streams/', 'core/kit/json-text.ts', ...OF_STREAMS), node: true },
-  core('plugins/operators/', ...OF_OPERATORS),
-  core('plugins/streams/', 'plugins/operators/', ...OF_OPERATORS, ...OF_STREAMS),
+  core('plugins/streams/windows/', ...OF_OPERATORS),
+  core('plugins/streams/matching/', ...OF_OPERATORS),
+  core('plugins/operators/', 'plugins/streams/windows/', 'plugins/streams/matching/', ...OF_OPERATORS),
+  core('plugins/streams/', 'plugins/operators/window.ts', ...OF_OPERATORS, ...OF_STREAMS),
   {
     from: 'plugins/generators/outbox/',
     areas: ['plugins/handlers/sql/connection.ts', 'plugins/handlers/sql/faults.ts'],

@@ -1,4 +1,4 @@
-/** Which steps of a definition a backfill computes again (E750). */
+/** Which steps of a stream a backfill computes again (E750). */
 
 /** How a step with state depends on earlier values. */
 export interface StepPast {
@@ -26,7 +26,7 @@ export interface StepFacts {
   readonly past: StepPast | null;
 }
 
-/** A definition's steps, each after its inputs. */
+/** A stream's steps, each after its inputs. */
 export class StepGraph {
   readonly steps: readonly StepFacts[];
 

@@ -1,5 +1,5 @@
 /**
- * What a definition's own commits cannot record about its inputs (E772): which topics are moved copies of them, which have been
+ * What a stream's own commits cannot record about its inputs (E772): which topics are moved copies of them, which have been
  * compacted, and which get transactions. For state that is older than its record, this note is also the only sign that an input was
  * replaced.
  */

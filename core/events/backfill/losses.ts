@@ -1,4 +1,4 @@
-/** Compares what a definition has read with what its inputs still have. A *loss* is a set of events that no backfill can read again. */
+/** Compares what a stream has read with what its inputs still have. A *loss* is a set of events that no backfill can read again. */
 
 import { NOWHERE, type ReadRecord, type ReadSource, SOMEWHERE } from './read-record.ts';
 

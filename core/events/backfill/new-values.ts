@@ -140,7 +140,7 @@ function mayReplace([stored, storedMs]: KeyEntry, [text, deletedMs]: KeyEntry, p
   const { lost, deletes, isAdded } = proof;
   if (text === null && !deletes) return false;
   if (!isAdded && stored !== null && isPartialRecord(text) && !isPartialRecord(stored)) return false;
-  // An expiry has no rank. The definition's table still has its own times, and expires its own values.
+  // An expiry has no rank. The stream's table still has its own times, and expires its own values.
   const rankMs = text === null ? deletedMs : rankIn(text);
   if (rankMs === null) return false;
   return storedMs === null || rankMs >= storedMs || !overlaps(lost, rankMs, storedMs);

@@ -21,7 +21,7 @@ export interface StepNotes {
   readonly unmarked?: readonly (readonly [name: string, untilMs: number])[];
   /** The events that it has never had, because retention was first. */
   readonly missed?: readonly MissedEvents[];
-  /** When it has last followed a version of the definition without state, in wall time. */
+  /** When it has last followed a version of the stream without state, in wall time. */
   readonly gapEndMs?: number;
   /** What a switch has begun to replace, and not finished. */
   readonly switching?: readonly string[];
@@ -54,7 +54,7 @@ export interface Noted {
   readonly partitions: readonly StepNotes[];
 }
 
-/** By table, the highest rank that needs the mark. It leaves out those that the definition no longer has. */
+/** By table, the highest rank that needs the mark. It leaves out those that the stream no longer has. */
 export function unmarkedTables(graph: StepGraph, partitions: readonly StepNotes[]): ReadonlyMap<string, number> {
   const notes = partitions.flatMap(({ unmarked = [] }) => unmarked);
   return new Map(
@@ -86,7 +86,7 @@ function tablesBehind({ pipeline, graph }: Noted, names: readonly string[]): rea
   );
 }
 
-/** A table without a name has that of its definition, which stands for all tables. */
+/** A table without a name has that of its stream, which stands for all tables. */
 export function commandsFor(tables: readonly string[], pipeline: string): string {
   return (tables.includes(pipeline) ? [pipeline] : tables)
     .map((name) => `threadkeeper events backfill ${name}`)

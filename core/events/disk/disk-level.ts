@@ -97,7 +97,7 @@ export interface SpaceRules {
   readonly isState: boolean;
   /** The copies of operators' tables continue from its last records. See `segmentsBeforeTail`. Default false. */
   readonly keepsTail?: boolean;
-  /** Retention leaves the events from this offset on, and compaction the tombstones, for a definition. Default: they remove any. */
+  /** Retention leaves the events from this offset on, and compaction the tombstones, for a stream. Default: they remove any. */
   readonly keptFrom?: number;
 }
 

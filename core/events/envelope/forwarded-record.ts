@@ -1,5 +1,5 @@
 /**
- * Lets a definition pass on another program's record. Kafka clients get its key, its value and its headers as they came. Our own readers
+ * Lets a stream pass on another program's record. Kafka clients get its key, its value and its headers as they came. Our own readers
  * get the event that the steps have made, because its attributes are added as headers (`passed-record.ts`).
  */
 

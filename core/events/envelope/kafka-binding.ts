@@ -49,7 +49,7 @@ export const JSON_TYPE = 'application/json';
 export const STRUCTURED = /^application\/cloudevents(?:\+json)?\s*(?:;|$)/i;
 /** Space-separated `name=type` pairs, for attributes that are not strings, and for the data. */
 export const TYPES = 'threadkeeper-types';
-/** The type of the data of a tombstone that a definition has forwarded. Its event has the data null. */
+/** The type of the data of a tombstone that a stream has forwarded. Its event has the data null. */
 export const NULL_DATA = 'null';
 
 /** W3C Trace Context, under the names that instrumented Kafka clients read and write. */

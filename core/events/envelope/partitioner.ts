@@ -51,7 +51,7 @@ export class Partitioner {
     const { partitionkey = null } = event;
     // A key that is not text is in base 64, whose length is a multiple of four.
     const key = partitionkey !== null && partitionkey.length % 4 === 0 ? unpack(carried).key : null;
-    // A definition may also write that key's changed values, which have it as text. Both need the same partition.
+    // A stream may also write that key's changed values, which have it as text. Both need the same partition.
     const isKept = key !== null && keyText(key) === partitionkey && !isForwarded(event);
     return isKept ? (murmur2(key) & 0x7fffffff) % this.partitions : this.partitionOf(partitionkey);
   }

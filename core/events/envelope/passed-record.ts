@@ -163,7 +163,7 @@ function passedRecord(event: CloudEvent, carried: CarriedRecord): OutgoingRecord
   return { key, value, headers: replaced(headers, event, { names, stale }), timeMs: record.place.timeMs };
 }
 
-/** For a plain record from another source, with its key and its data. A definition forwards many, and `changedBinary` is slower. */
+/** For a plain record from another source, with its key and its data. A stream forwards many, and `changedBinary` is slower. */
 function onlyGainsAttributes(event: CloudEvent, { key, value, headers, place }: UnpackedRecord): boolean {
   if (place.topic === '' || event.source === `kafka:${place.topic}` || event.datacontenttype !== undefined)
     return false;

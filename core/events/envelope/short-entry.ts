@@ -1,5 +1,5 @@
 /**
- * The short form of a record in a definition's change log. The binding's headers would repeat the key, and take more room than most
+ * The short form of a record in a stream's change log. The binding's headers would repeat the key, and take more room than most
  * entries. So such a record has one header, with its id:
  *
  *     key: [0,"steps","…"]    value: the entry as JSON, or none    tk-entry: <id>

@@ -20,14 +20,14 @@ export interface ErasedEnd {
   readonly end: number;
   readonly topic: string;
   readonly topicId: string | undefined;
-  /** In place of `end`, for a definition that puts its inputs in order. */
+  /** In place of `end`, for a stream that puts its inputs in order. */
   readonly inputs?: InputEnds | undefined;
 }
 
 /** How far a partition is now. */
 interface Progress extends ErasedEnd {
   readonly unsettled: number;
-  /** For such a definition. */
+  /** For such a stream. */
   readonly settled?: readonly InputPosition[] | null | undefined;
 }
 

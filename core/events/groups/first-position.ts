@@ -1,5 +1,5 @@
 /**
- * Where a definition that merges begins if its ensemble has no position (E676). A group at the broker may have offsets, but those count
+ * Where a stream that merges begins if its ensemble has no position (E676). A group at the broker may have offsets, but those count
  * only together with the state that they belong to. Without that state, reading everything again is what gives the right tables.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Says which events of a definition's inputs a cancel or an erase covers. The numbers that its steps see cannot tell: unread events have
+ * Says which events of a stream's inputs a cancel or an erase covers. The numbers that its steps see cannot tell: unread events have
  * none yet, and a restart may give an unsettled one's number to another. So a mark has the ends of the inputs themselves.
  */
 
@@ -15,7 +15,7 @@ export function isBeforeEnds(ends: InputEnds, { topicId, partition, offset }: Or
   return own === undefined ? null : offset < offsetInCopy(own, partition);
 }
 
-/** Whether no event before the ends can come any more. @param settled  null before the definition reads in this process */
+/** Whether no event before the ends can come any more. @param settled  null before the stream reads in this process */
 export function hasPassedEnds(ends: InputEnds, settled: readonly InputPosition[] | null): boolean {
   return ends.every(({ topic, topicId, offsets }) => {
     const own = settled?.find((one) => one.topic === topic);

@@ -12,7 +12,7 @@ export interface InputPosition {
   readonly topicId: string;
   /** The next offset of each partition. */
   readonly offsets: readonly number[];
-  /** What a definition has settled beyond those, such as delayed events. */
+  /** What a stream has settled beyond those, such as delayed events. */
   readonly ahead?: readonly (readonly [partition: number, first: number, next: number])[];
 }
 
@@ -72,14 +72,14 @@ export function mergedOffsets({ merged }: MergePosition, topic: string, topicId:
 }
 
 /**
- * For retention (E613): by definition, the first offset that it has not settled in each partition of a topic.
- * @param checkpoints  those of the definitions that read it, or those of all pipelines
+ * For retention (E613): by stream, the first offset that it has not settled in each partition of a topic.
+ * @param checkpoints  those of the streams that read it, or those of all pipelines
  */
 export function unsettledIn(topic: string, checkpoints: readonly unknown[], of: 'readers' | 'all', topicId?: string) {
   return checkpoints.flatMap((checkpoint) => {
     const isOfTopic = (one: InputPosition) => one.topic === topic && one.topicId === (topicId ?? one.topicId);
     const { offsets = [] } = mergePositionIn(checkpoint).merged.find(isOfTopic) ?? {};
-    // Only the checkpoint of a definition has a count.
+    // Only the checkpoint of a stream has a count.
     return of === 'readers' || (offsets.length > 0 && 'count' in propertiesOf(checkpoint)) ? [offsets] : [];
   });
 }

@@ -12,7 +12,7 @@ import type { CloudEvent } from '../envelope/envelope.ts';
 import type { GroupPosition } from './offset-tracker.ts';
 
 const POSITION = 'threadkeeper.position';
-/** Stands for the topic's id in the note of a definition, which has the position in all its inputs. */
+/** Stands for the topic's id in the note of a stream, which has the position in all its inputs. */
 const INPUTS = 'inputs';
 
 export interface PositionNote extends GroupPosition {

@@ -142,7 +142,7 @@ export function lastSequence(records: KeyStore, key: string): number {
 }
 
 /** The key whose readers have to look again: it has a new batch, or a task is no longer open. Otherwise null. */
-export function keyOfStreamRecord(record: StoreRecord): string | null {
+export function keyOfChunkRecord(record: StoreRecord): string | null {
   if (record.type !== 'note') return null;
   return record.name.startsWith(record.text === null ? 'g/' : 's/') ? keyInNoteName(record.name) : null;
 }

@@ -1,4 +1,4 @@
-/** Notices that a definition's steps keep the app's thread busy, so that worker threads would help. */
+/** Notices that a stream's steps keep the app's thread busy, so that worker threads would help. */
 
 import { threadsAdvice } from '../../kit/findings/notice.ts';
 import type { FollowNotices, Remark } from './remarks.ts';
@@ -10,7 +10,7 @@ const LASTS_MS = 60_000;
 
 /** The advice names only threads that would have work. Otherwise `idle-threads` would advise the opposite. */
 export interface ThreadUse {
-  /** How many partitions of the definition this process runs. One that merges has one. */
+  /** How many partitions of the stream this process runs. One that merges has one. */
   readonly partitions: number;
   /** A new thread needs that to continue. */
   readonly storesState: boolean;

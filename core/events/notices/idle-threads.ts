@@ -1,4 +1,4 @@
-/** Notices that a definition cannot use all the threads that it has asked for. */
+/** Notices that a stream cannot use all the threads that it has asked for. */
 
 import { countText } from '../../kit/findings/finding.ts';
 import type { Remark } from './remarks.ts';

@@ -16,7 +16,7 @@ import { partitionOfKey } from '../envelope/partitioner.ts';
 import { CLOCK_ENTRY, earlierClock } from './event-clock.ts';
 import { adoptEntry, type EntryMoves } from './moved-entries.ts';
 import { isShared, keysIn } from './shared-entries.ts';
-import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from './state-log.ts';
+import { FEEDERS_ENTRY, type LoggedChange, STEP_LIST_ENTRY } from './state-log.ts';
 import type { StateTable } from './state-table.ts';
 import type { TimedOperator } from './timed-operator.ts';
 
@@ -46,7 +46,7 @@ export interface PlacedOperator {
 
 const PAGE_NAMES = 250;
 /** The engine and `EventClock` write these, so a user's `keyOfEntry` does not know them. */
-const ENGINE_ENTRIES = [CLOCK_ENTRY, FEEDERS_ENTRY, DEFINITION_ENTRY];
+const ENGINE_ENTRIES = [CLOCK_ENTRY, FEEDERS_ENTRY, STEP_LIST_ENTRY];
 
 export function heirsOf(partition: number, { from, to }: Growth): readonly number[] {
   const step = divisorOf(from, to);
@@ -261,7 +261,7 @@ export class Obstacles {
       const joined = clocks.filter((one) => one.operator === operator && (one.partition - partition) % step === 0);
       const others = joined.map((one) => byPlace.get(`${one.partition} ${operator} ${key}`));
       // A step that has had no event in a partition has recorded no options there.
-      if (others.every((other) => other === value || (other === undefined && key.endsWith(DEFINITION_ENTRY)))) continue;
+      if (others.every((other) => other === value || (other === undefined && key.endsWith(STEP_LIST_ENTRY)))) continue;
       return operator;
     }
     return null;

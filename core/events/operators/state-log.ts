@@ -18,7 +18,7 @@ export interface LoggedChange {
 }
 
 /** The entry in which an operator records its options. */
-export const DEFINITION_ENTRY = '\u0001definition';
+export const STEP_LIST_ENTRY = '\u0001definition';
 
 /** The entry with the feeders that no configuration shows. After a restart, the hold has to wait for them before they have emitted again. */
 export const FEEDERS_ENTRY = '!feeders';
@@ -57,7 +57,7 @@ export function readStateEvent({ type, partitionkey, data }: EventInit): LoggedC
 /** Whether the event sets or deletes an entry that holds work. The record of an operator's options holds none. */
 export function isOperatorEntry(event: CloudEvent): boolean {
   const change = readStateEvent(event);
-  return change !== null && change.key !== DEFINITION_ENTRY;
+  return change !== null && change.key !== STEP_LIST_ENTRY;
 }
 
 function partsOf(text: string): unknown {

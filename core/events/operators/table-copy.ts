@@ -14,7 +14,7 @@ interface LoadedRange {
 export class TableCopy {
   /** How many entries it has. */
   size: number;
-  /** The same for each step of a definition. */
+  /** The same for each step of a stream. */
   readonly parts: TableParts | undefined;
   readonly #store: OrderedStore;
   readonly #prefix: string;

@@ -35,7 +35,7 @@ export interface TimeLimits {
   arrivedMs: number | null;
   /** When the event at hand was written to its topic. Infinity if that is unknown. */
   writtenMs: number;
-  /** For a definition that merges: the `storedMs` of the latest event's `Origin`. No clock goes by it. */
+  /** For a stream that merges: the `storedMs` of the latest event's `Origin`. No clock goes by it. */
   inputStoredMs: number | null;
   /** For a stream: the gaps in its inputs that this process knows. */
   missed: readonly MissedEvents[] | undefined;

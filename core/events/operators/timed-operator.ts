@@ -33,14 +33,14 @@ export interface ClockReading {
 export interface Outlook extends ClockReading {
   /** The watermark at which the next entry is emitted or dropped. Infinity if there is none. */
   readonly dueMs: number;
-  /** In a definition, for `status`: the step that is due next. One that will emit goes before one that only forgets. */
+  /** In a stream, for `status`: the step that is due next. One that will emit goes before one that only forgets. */
   readonly next?: { readonly step: string; readonly dueMs: number } | undefined;
   /** The same for the work that the hold delays. */
   readonly heldDueMs: number;
   readonly pending: Pending;
   /** How far the start of a result can lie before its time. */
   readonly spanMs: number;
-  /** Only in a definition: see `latestMsIn`. */
+  /** Only in a stream: see `latestMsIn`. */
   readonly latestMs?: number;
 }
 

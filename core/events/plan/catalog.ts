@@ -66,7 +66,7 @@ export interface WantedPipeline extends Place {
   readonly key: string;
   readonly formerly: string | null;
   readonly splitFrom: string | null;
-  /** Its topic is the merged one of a definition, and so keeps the stored name. */
+  /** Its topic is the merged one of a stream, and so keeps the stored name. */
   readonly isMerged?: boolean | undefined;
   /** It is from `definePipeline`. */
   readonly isDefined?: boolean | undefined;

@@ -40,7 +40,7 @@ export function abandonedTopics(
     // Without its offsets, every old event would count.
     if (entry.place === null || (wasForgotten && left?.hasRead !== true)) return false;
     const merged = mergedTopicOf(entry.storedName);
-    // A definition that has begun to merge still reads its input.
+    // A stream that has begun to merge still reads its input.
     if (entry.place.topic === merged) return false;
     // If that deploy was held and taken back, it has left only copies of its input.
     if (topic === merged && left?.hasRead === false) return false;

@@ -1,5 +1,5 @@
 /**
- * Finds two definitions that give the same ids to their events in one topic, if something drops a repeated id there. A start refuses them:
+ * Finds two streams that give the same ids to their events in one topic, if something drops a repeated id there. A start refuses them:
  * nothing shows whether their filters can both accept an event, and a lost event would leave no trace.
  */
 

@@ -17,7 +17,7 @@ import {
   topicsOf,
 } from './config-shape.ts';
 import { differences, isPlain, isSame } from './differences.ts';
-import { definedSteps, isMergedDefinition } from './outline.ts';
+import { definedSteps, isMergedStream } from './outline.ts';
 import { onlyDropsLimits } from './topic-limits.ts';
 
 export type PlanStep =
@@ -48,7 +48,7 @@ export interface PipelineChange {
   /** Whether it will read a different topic. */
   readonly moves: boolean;
   readonly keys: readonly string[];
-  /** Only in the plan for a definition: what changes in its steps, such as `adds table site/days`. */
+  /** Only in the plan for a stream: what changes in its steps, such as `adds table site/days`. */
   readonly definition?: readonly string[];
 }
 
@@ -175,10 +175,10 @@ function changeOf(old: PipelineShape, wanted: PipelineShape, edited: ReadonlySet
   return { pipeline: wanted.name, ...(isRenamed ? { formerly: old.name } : {}), stages, ...inPlace, moves, keys };
 }
 
-/** A definition sets some keys of its entry itself. Its user knows only its steps. */
+/** A stream sets some keys of its entry itself. Its user knows only its steps. */
 function withoutDerivedKeys(keys: readonly string[], old: PipelineShape, wanted: PipelineShape): readonly string[] {
   if (definedSteps(old) === null || definedSteps(wanted) === null) return keys;
-  const derived = [old, wanted].some(isMergedDefinition) ? /^(operators|topic|generator)\b/ : /^(operators|topic)\b/;
+  const derived = [old, wanted].some(isMergedStream) ? /^(operators|topic|generator)\b/ : /^(operators|topic)\b/;
   return [...new Set(keys.map((key) => (derived.test(key) ? 'steps' : key)))];
 }
 

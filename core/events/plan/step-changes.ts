@@ -1,4 +1,4 @@
-/** What a deploy does to the steps and tables of a definition, for `config plan`. */
+/** What a deploy does to the steps and tables of a stream, for `config plan`. */
 
 export interface StepSummary {
   readonly name: string;

@@ -15,7 +15,7 @@ export interface StepFlow {
      * A topic for discarded events is created if the configuration does not declare it.
      */
     readonly gets: 'all' | 'some' | 'filtered' | 'discarded';
-    /** @internal For a definition: these events may have other keys than its input. */
+    /** @internal For a stream: these events may have other keys than its input. */
     readonly rekeys?: boolean;
   }[];
   /** For operators: it passes on at least one event for each that it gets. Default false. */
@@ -46,13 +46,13 @@ export interface StepFlow {
   readonly addsUp?: boolean;
   /** @internal For operators: regular expressions for the types by which it tells its inputs apart. */
   readonly selectsTypes?: readonly string[];
-  /** @internal For a definition: the types of the events that it writes. */
+  /** @internal For a stream: the types of the events that it writes. */
   readonly types?: StepTypes;
-  /** @internal For a definition, and for `dedupe`. */
+  /** @internal For a stream, and for `dedupe`. */
   readonly ids?: IdFlow;
-  /** @internal For a definition. */
+  /** @internal For a stream. */
   readonly undecidedFilters?: readonly UndecidedFilter[];
-  /** @internal For a definition. */
+  /** @internal For a stream. */
   readonly results?: ResultFlow;
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;

@@ -1,5 +1,5 @@
 /**
- * A stored event that is not decoded yet. A merge needs only its time to put it in order, and a definition's batch decodes it. So the
+ * A stored event that is not decoded yet. A merge needs only its time to put it in order, and a stream's batch decodes it. So the
  * events that wait for their batch or for their commit are bytes, which the garbage collector need not copy.
  *
  * It keeps its whole fetch in memory.

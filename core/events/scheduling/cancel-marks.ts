@@ -33,7 +33,7 @@ export interface CancelMark extends CancelSelection {
   /** What the offsets refer to: `Delivery.topicId`, or its end, without the cluster. */
   readonly topicId?: string | undefined;
   readonly ends: Readonly<Record<number, number>>;
-  /** In place of `ends`, for a definition that puts its inputs in order. */
+  /** In place of `ends`, for a stream that puts its inputs in order. */
   readonly inputs?: InputEnds | undefined;
   /** The ids of the events that it covers although they have no offset in that topic: see `hasOffset`. */
   readonly redriven: readonly string[];

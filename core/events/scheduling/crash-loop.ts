@@ -64,7 +64,7 @@ export function crashesOf({ crashed }: StartRecord, event: PendingEvent): number
  * a znode, so only a hash is recorded.
  */
 export function idOf({ delivery: { topic, offset, event, origin } }: PendingEvent): string {
-  // After a crash, the inputs of a definition may come in another order.
+  // After a crash, the inputs of a stream may come in another order.
   if (origin !== undefined) return `${topic}/${origin.partition}/${origin.offset}`;
   return offset >= 0 ? String(offset) : `#${ringHash(event.id)}`;
 }

@@ -107,7 +107,7 @@ export interface Ended extends Pick<TimelineEntry, 'atMs' | 'event' | 'attempts'
   /** Undefined: unchanged. */
   readonly record: string | null | undefined;
   readonly entries?: EntryChanges | undefined;
-  /** The name of a definition's `keep`. */
+  /** The name of a stream's `keep`. */
   readonly table?: string;
 }
 

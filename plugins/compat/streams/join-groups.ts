@@ -23,7 +23,7 @@ import {
   SingleValues,
   type Span,
   type Waiting,
-} from '../../operators/shared/join-values.ts';
+} from '../../streams/matching/join-values.ts';
 
 const HEADS = new TimeIndex({ prefix: 'g' });
 const HASHES = 'h';

@@ -1,7 +1,7 @@
 /**
  * Gives an operator its events in the order of their times, in a reprocess with `countLate` (E531). That is for one whose outputs depend
  * on the order, and which has no watermark to pin. Its events wait in its table until all are read, and ticks then release them.
- * plugins/streams/postponed.ts does the same for all steps of a definition.
+ * plugins/streams/postponed.ts does the same for all steps of a stream.
  *
  * State: `<time> <partition><offset><number><key>` holds an event.
  */

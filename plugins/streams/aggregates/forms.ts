@@ -8,7 +8,7 @@
 import type { StateStore } from 'threadkeeper/plugin';
 import { opened, pinned } from '../../../core/events/operators/cells.ts';
 import type { MovedEntry } from '../../../core/events/operators/moved-entries.ts';
-import type { AggregateRule } from '../../operators/window/aggregates.ts';
+import type { AggregateRule } from '../windows/aggregates.ts';
 
 /** By the id of a rule. */
 export type Forms = Readonly<Record<string, string>>;

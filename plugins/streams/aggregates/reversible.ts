@@ -7,7 +7,7 @@
  */
 
 import { type StateStore, timeKey } from 'threadkeeper/plugin';
-import type { AggregateRule, Extreme } from '../../operators/window/aggregates.ts';
+import type { AggregateRule, Extreme } from '../windows/aggregates.ts';
 import { type ExactSum, nearestTo, plus, summable } from './exact-sum.ts';
 import { NUMBER_LENGTH, nameable, numberOfText, textOfNumber } from './ordered-text.ts';
 import { placesOf, type Weighted } from './top.ts';

@@ -7,9 +7,9 @@
 
 import { isMissing } from '../../../core/events/envelope/parts.ts';
 import { TextCache } from '../../../core/kit/text-cache.ts';
-import type { Pieces, SetId } from '../../operators/window/pieces.ts';
-import { type Aggregate, type Spilled, spilling } from '../../operators/window/spilling.ts';
 import type { UserFunction } from '../step.ts';
+import type { AggregatePieces, SetId } from '../windows/pieces.ts';
+import { type Aggregate, type Spilled, spilling } from '../windows/spilling.ts';
 import { summable } from './exact-sum.ts';
 import { nameable, textOfValue, valueOfText } from './ordered-text.ts';
 
@@ -115,7 +115,7 @@ function charsMax(state: unknown): number {
 }
 
 /** A deploy may have changed `max`. If it has raised that, all totals are read once. */
-function leadersOf({ sets, count, leaders }: Ranking, max: number, pieces: Pieces): readonly Weighted[] {
+function leadersOf({ sets, count, leaders }: Ranking, max: number, pieces: AggregatePieces): readonly Weighted[] {
   if (leaders.length >= Math.min(max, count)) return leaders.length > max ? leaders.slice(0, max) : leaders;
   let found: readonly Weighted[] = [];
   for (const piece of piecesIn(sets, pieces))
@@ -145,12 +145,12 @@ function byRank(one: Weighted, other: Weighted): number {
   return other[1] - one[1] || Number(one[0] > other[0]) - Number(one[0] < other[0]);
 }
 
-function totalOf(sets: readonly SetId[], piece: string, pieces: Pieces): number {
+function totalOf(sets: readonly SetId[], piece: string, pieces: AggregatePieces): number {
   return sets.reduce<number>((sum, set) => sum + Number(pieces.get(set, piece) ?? 0), 0);
 }
 
 /** Each once. */
-function* piecesIn(sets: readonly SetId[], pieces: Pieces): Iterable<string> {
+function* piecesIn(sets: readonly SetId[], pieces: AggregatePieces): Iterable<string> {
   for (const [at, set] of sets.entries()) {
     const earlier = sets.slice(0, at);
     for (const piece of pieces.namesIn(set)) if (!pieces.isIn(earlier, piece)) yield piece;

@@ -1,5 +1,5 @@
 /**
- * Turns a definition's graph into that of one branch. Each step keeps its name and its position, and those outside get no value.
+ * Turns a stream's graph into that of one branch. Each step keeps its name and its position, and those outside get no value.
  *
  * If events are gone, a *gate* before each table holds back the results that lack some, unless they are marked as partial (E756).
  */
@@ -9,13 +9,13 @@ import { endOf, overlaps } from '../../../core/events/backfill/losses.ts';
 import type { Cutoff } from '../../../core/events/backfill/proof.ts';
 import type { StateTable } from '../../../core/events/operators/state-table.ts';
 import type { WantedShadow } from '../../../core/hooks/backfill-access.ts';
-import { spanOfId } from '../../operators/window/results.ts';
 import type { Graph, Node } from '../graph.ts';
 import type { Item } from '../item.ts';
 import { isPartial, noteLack } from '../partial.ts';
 import { passResult, type Step, type StepPlan, type StepState } from '../step.ts';
 import { partOfState, prefixOf } from '../step-state.ts';
 import { tap } from '../steps/stateless.ts';
+import { spanOfId } from '../windows/results.ts';
 
 const UNUSED = { kind: 'filter', plan: { create: () => ({ push() {} }) }, consumers: [] } as const;
 

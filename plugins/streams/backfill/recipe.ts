@@ -1,4 +1,4 @@
-/** What a backfill needs of a definition's steps. runtime/streams/backfill runs it. */
+/** What a backfill needs of a stream's steps. runtime/streams/backfill runs it. */
 
 import type { Operator, StepContext } from 'threadkeeper/plugin';
 import { StepGraph } from '../../../core/events/backfill/branch.ts';

@@ -3,9 +3,9 @@
 import { isMissing, type StepContext } from 'threadkeeper/plugin';
 import { Absence, LAST_EVENTS } from '../../../core/events/notices/absence.ts';
 import type { Remark } from '../../../core/events/notices/remarks.ts';
-import type { AggregateRules } from '../../operators/window/aggregates.ts';
-import { distinctPiece } from '../../operators/window/distinct.ts';
-import type { TimedValue } from '../../operators/window/windows.ts';
+import type { AggregateRules } from '../windows/aggregates.ts';
+import { distinctPiece } from '../windows/distinct.ts';
+import type { TimedValue } from '../windows/windows.ts';
 
 const HAS_VALUE: Readonly<Record<string, (part: unknown) => boolean>> = {
   sum: (part) => !isMissing(part),

@@ -1,4 +1,4 @@
-/** Notices a definition that reads a topic which it writes. No step waits for those events, and a reprocess writes them a second time. */
+/** Notices a stream that reads a topic which it writes. No step waits for those events, and a reprocess writes them a second time. */
 
 import type { StepContext } from 'threadkeeper/plugin';
 import type { Remark } from '../../../core/events/notices/remarks.ts';

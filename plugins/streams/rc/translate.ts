@@ -10,7 +10,7 @@ import {
   type StepRecipe,
 } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { groupOf } from '../../operators/window/index.ts';
+import { groupOf } from '../../operators/window.ts';
 import { type Call, callsOf } from '../builder.ts';
 import { eventOf, type OpenEvent } from '../item.ts';
 import { KINDS } from '../kinds.ts';

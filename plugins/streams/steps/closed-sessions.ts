@@ -6,8 +6,8 @@
 
 import { ringHash, type StateStore } from 'threadkeeper/plugin';
 import { adoptEntry } from '../../../core/events/operators/moved-entries.ts';
-import type { WindowResult } from '../../operators/window/windows.ts';
 import type { StepEntries, StepScope } from '../step.ts';
+import type { WindowResult } from '../windows/windows.ts';
 
 const ENDED = '!ended';
 const REMEMBERED = 64;

@@ -3,8 +3,8 @@
 import { fields, number, partitionCheck, warnOnce } from 'threadkeeper/plugin';
 import { asKey } from '../../../core/events/envelope/parts.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
-import { DEDUPE_EFFECTS, DEDUPE_MOVES, Duplicates, identityOfEntry } from '../../operators/shared/duplicates.ts';
 import type { Item } from '../item.ts';
+import { DEDUPE_EFFECTS, DEDUPE_MOVES, Duplicates, identityOfEntry } from '../matching/duplicates.ts';
 import { NAME_OPTION, SPAN, type StepKind, type StepNode, userFunction, validated } from '../step.ts';
 import { checkStorable } from '../stored.ts';
 import { digestOf, Twins } from './twins.ts';

@@ -15,7 +15,6 @@ import { DELETION_MS, wins } from '../../../core/events/state/kept-values.ts';
 import type { StoredRows } from '../../../core/hooks/backfill-access.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
-import type { AggregateRules } from '../../operators/window/aggregates.ts';
 import { Groups, groupCells, type Member, nextNumber, RULE_EFFECTS, withGroupEntries } from '../aggregates/groups.ts';
 import { shapeOf } from '../changed-steps.ts';
 import { type Item, isoOf } from '../item.ts';
@@ -34,6 +33,7 @@ import {
   validated,
   withoutKey,
 } from '../step.ts';
+import type { AggregateRules } from '../windows/aggregates.ts';
 import { GroupTimes } from './group-times.ts';
 import type { PartedValue } from './rules.ts';
 import { keyIn } from './stateless.ts';

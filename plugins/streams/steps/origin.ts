@@ -1,7 +1,7 @@
 /** What `filter` and `keep` know of the step that has made their values. */
 
-import { spanOfId } from '../../operators/window/results.ts';
 import type { Item } from '../item.ts';
+import { spanOfId } from '../windows/results.ts';
 import { objectIn } from './rules.ts';
 
 /** The nearest step before it that is no `map`, `filter` or `tap`. */

@@ -1,5 +1,5 @@
 /**
- * A definition has one clock. A window and a join have their own too, but that is pinned (step-state.ts): it only remembers how far the
+ * A stream has one clock. A window and a join have their own too, but that is pinned (step-state.ts): it only remembers how far the
  * step's time has come.
  */
 

@@ -1,16 +1,16 @@
 /**
- * The results of other windows that a window must not count, and that no check of the definition can see (window-chains.ts). Each
+ * The results of other windows that a window must not count, and that no check of the stream can see (window-chains.ts). Each
  * becomes a dead letter. It fails alone, so the other branches still get it.
  */
 
 import { splitText } from '../../../core/events/plan/window-results.ts';
-import { type GridOptions, gridsOf, hasZonePart } from '../../operators/window/grids.ts';
-import { spanOfId } from '../../operators/window/results.ts';
-import type { TimedValue } from '../../operators/window/windows.ts';
 import type { Item } from '../item.ts';
 import { failAlone } from '../letters.ts';
 import type { StepNode, StepSetup } from '../step.ts';
 import { wholeWindowsBefore } from '../window-chains.ts';
+import { type GridOptions, gridsOf, hasZonePart } from '../windows/grids.ts';
+import { spanOfId } from '../windows/results.ts';
+import type { TimedValue } from '../windows/windows.ts';
 
 /** An amended result has this attribute, because its id looks like that of a final one behind `merge`. */
 export const REVISION_ATTRIBUTE = 'revision';

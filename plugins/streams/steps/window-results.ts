@@ -2,14 +2,14 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { charsMaxOf } from '../../../core/events/state/kept-values.ts';
-import type { Accumulator, NamedRule } from '../../operators/window/aggregates.ts';
-import type { Reader, StoredWindow } from '../../operators/window/changes.ts';
-import { dataOf, idOf } from '../../operators/window/results.ts';
-import { earlyResultOf, type WindowCells } from '../../operators/window/window-cells.ts';
-import { LazyResults, type Results, type Span, type WindowResult } from '../../operators/window/windows.ts';
 import { type Item, ownItem, withCause } from '../item.ts';
 import { asPartial } from '../partial.ts';
 import type { LazyResult, Result, StepSetup } from '../step.ts';
+import type { Accumulator, NamedRule } from '../windows/aggregates.ts';
+import type { Reader, StoredWindow } from '../windows/changes.ts';
+import { dataOf, idOf } from '../windows/results.ts';
+import { earlyResultOf, type WindowCells } from '../windows/window-cells.ts';
+import { LazyResults, type Results, type Span, type WindowResult } from '../windows/windows.ts';
 import { type Build, KeptResult } from './kept-result.ts';
 import { REVISION_ATTRIBUTE } from './window-input.ts';
 

@@ -201,7 +201,7 @@ interface CheckedSource extends Pick<LoadedConfig, 'warnings' | 'file' | 'direct
 }
 
 /** A definition is listed by its path or as a plugin. A stored configuration has it as an operator. */
-function mayHaveDefinitions(content: unknown): boolean {
+function mayHaveStreams(content: unknown): boolean {
   const { pipelines } = propertiesOf(content);
   const mayBeOne = (entry: unknown): boolean => {
     const { outline, operators } = propertiesOf(entry);
@@ -223,7 +223,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
   const directory = file === null ? (options.directory ?? cwd) : directoryOf(file.path);
   const place = { origin: fileOrigin, directory, env, problems };
   const read = inline ?? file?.content ?? {};
-  const found = mayHaveDefinitions(read)
+  const found = mayHaveStreams(read)
     ? await (await import('./definitions.ts')).withListedDefinitions(read, place)
     : read;
   const written = options.adjust?.(found) ?? found;

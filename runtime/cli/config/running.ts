@@ -139,7 +139,7 @@ const STAGES = { source: 'its generator', sink: 'its handler' } as const;
 
 function formatChange({ pipeline, formerly, stages, setsLimits, keys, definition }: PipelineChange): string {
   if (formerly !== undefined) return `rename pipeline  ${formerly} to ${pipeline} (${keys.join(', ')})`;
-  // A definition that merges has a generator, which its user has not written.
+  // A stream that merges has a generator, which its user has not written.
   const parts =
     definition !== undefined && stages.includes('sink') ? ['its steps'] : stages.map((stage) => STAGES[stage]);
   const what = [...parts, ...(setsLimits ? ['its limits, in place'] : [])].join(' and ');

@@ -20,7 +20,7 @@ interface BackfillFlags extends AskFlags {
   readonly yes: boolean;
 }
 
-/** @param table  or a definition, for all its tables */
+/** @param table  or a stream, for all its tables */
 export async function backfillTables(table: string, flags: BackfillFlags): Promise<number> {
   const { from: fromMs, skipFailed, dryRun, yes, json } = flags;
   const request = { pipeline: table, from: fromMs === undefined ? undefined : { timeMs: fromMs }, skipFailed };

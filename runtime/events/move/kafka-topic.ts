@@ -316,7 +316,7 @@ export class KafkaTopic implements MoveSide {
     return null;
   }
 
-  /** Notes that the group of a definition that merges is ours, if it is new. Our offsets would look like another program's. */
+  /** Notes that the group of a stream that merges is ours, if it is new. Our offsets would look like another program's. */
   async #claim(group: string): Promise<boolean> {
     const [cluster = ''] = (await this.#broker()).split('/');
     const groupId = this.#groupThere(group);

@@ -26,7 +26,7 @@ export interface MoveRequest {
 export interface MoveContext extends WaitContext {
   readonly log: EventLog;
   readonly nowMs: () => number;
-  /** The stored names of the definitions that merge. */
+  /** The stored names of the streams that merge. */
   readonly merging?: readonly string[];
 }
 

@@ -25,13 +25,13 @@ export interface MovedTopic {
 
 /**
  * It goes by what is stored, because this process may not have the pipelines.
- * @returns by pipeline, the offsets in the copy of each definition that reads the topic without storing its events again
+ * @returns by pipeline, the offsets in the copy of each stream that reads the topic without storing its events again
  */
 export async function moveMerges(
   znodes: EventZnodes,
   { sourceId, targetId, translate }: MovedTopic,
 ): Promise<ReadonlyMap<string, readonly number[]>> {
-  const ofDefinitions = new Map<string, readonly number[]>();
+  const ofStreams = new Map<string, readonly number[]>();
   for (const [pipeline, json] of await readCheckpoints(znodes)) {
     const checkpoint = mergePositionIn(json);
     const { merged } = checkpoint;
@@ -42,9 +42,9 @@ export async function moveMerges(
     const { stored, position } = found;
     const copy = { topic: stored.topic, topicId: targetId, ...(await translated(position, translate)) };
     await replace(znodes, path, stored.topic, [...new Set([copy, position, stored])]);
-    if ('count' in checkpoint) ofDefinitions.set(pipeline, copy.offsets);
+    if ('count' in checkpoint) ofStreams.set(pipeline, copy.offsets);
   }
-  return ofDefinitions;
+  return ofStreams;
 }
 
 async function translated({ offsets, ahead = [] }: InputPosition, translate: MovedTopic['translate']) {

@@ -4,7 +4,7 @@ import type { GroupPosition } from '../../../core/events/groups/offset-tracker.t
 import type { Deletion, RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 
 export interface MovedGroup {
-  /** Default `reader`. A definition that merges has only a copy of its position there, unless it was a reader before. */
+  /** Default `reader`. A stream that merges has only a copy of its position there, unless it was a reader before. */
   readonly role?: 'reader' | 'merge' | 'both';
   /** Whether only Kafka has its offsets, and the ensemble has none. */
   readonly isOnlyAtBroker?: boolean;
@@ -51,7 +51,7 @@ export interface CopiedRecords {
 }
 
 export interface MoveTarget extends MoveSide {
-  /** Whether a definition that merges has a group here. */
+  /** Whether a stream that merges has a group here. */
   readonly listsMerges?: boolean;
   /** For each partition, the first source offset that has not been copied. */
   readonly places: readonly number[];

@@ -69,7 +69,7 @@ interface CopyOptions extends ComparedSides {
   readonly target: MoveTarget;
   /** Where merges have their positions. */
   readonly znodes?: EventZnodes;
-  /** The stored names of the definitions that merge. Others may still have a position from when they did. */
+  /** The stored names of the streams that merge. Others may still have a position from when they did. */
   readonly merging?: readonly string[];
 }
 
@@ -148,7 +148,7 @@ export class TopicCopy {
     };
   }
 
-  /** On Kafka, a definition that merges has a group with a copy of its position (E675). On the event log it has none. */
+  /** On Kafka, a stream that merges has a group with a copy of its position (E675). On the event log it has none. */
   async #moveGroups(mode: 'forward' | 'exact', merges: ReadonlyMap<string, readonly GroupPosition[]>) {
     const { source, target } = this.#options;
     const known = new Map((mode === 'exact' ? [] : await target.groups()).map((one) => [one.group, one]));
@@ -169,7 +169,7 @@ export class TopicCopy {
     return outcomes;
   }
 
-  /** @returns where each definition that merges continues in the copy */
+  /** @returns where each stream that merges continues in the copy */
   async #movePositions(): Promise<ReadonlyMap<string, readonly GroupPosition[]>> {
     const { source, target, znodes, merging = [] } = this.#options;
     const translate = async (offsets: readonly number[]): Promise<readonly number[]> => {

@@ -127,7 +127,7 @@ export interface HealthSigns {
   readonly largeState?: LargeState;
   /** In the process that runs its `merge`: the part of `work` that waits in the inputs, and the rest. `group` is its stored name. */
   readonly merge?: (Unmerged & { readonly group: string; readonly otherWork: WorkStatus }) | undefined;
-  /** @internal Beside `merge`, for a definition: by input, the events that its steps have taken from there, and not settled. */
+  /** @internal Beside `merge`, for a stream: by input, the events that its steps have taken from there, and not settled. */
   readonly withSteps?: readonly { readonly topic: string; readonly count: number }[] | undefined;
   /** `isTimed`: one of its operators acts on event time. */
   readonly retentionLoss?: RetentionLoss & { readonly isTimed: boolean };

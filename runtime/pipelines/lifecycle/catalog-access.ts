@@ -12,11 +12,11 @@ import type { CheckedConfig } from '../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../base/config/pipeline-config.ts';
 import type { Pipeline } from './pipeline.ts';
 
-/** `separation`: the reload with which a reprocess ends a merge that its definition no longer needs. */
+/** `separation`: the reload with which a reprocess ends a merge that its stream no longer needs. */
 export type Occasion = 'start' | 'reload' | 'separation';
 
 export interface CatalogAccess {
-  /** It also lets a definition go on merging. @throws ConfigError for a name that is in use */
+  /** It also lets a stream go on merging. @throws ConfigError for a name that is in use */
   withStoredNames(config: Config, origin: string): Promise<Config>;
   /** Compares the configuration with what is stored. Changes nothing. */
   check(config: Config, occasion: Occasion): Promise<Admission>;
@@ -41,7 +41,7 @@ export type UpgradeData = (wanted: {
   readonly origin: string;
 }) => Promise<void>;
 
-/** Brings the stored data of definitions into today's form (runtime/app/services/upgrade). */
+/** Brings the stored data of streams into today's form (runtime/app/services/upgrade). */
 export interface Converter {
   /** Call it before the stages are created. It notes in `services.conversions` which pipelines have to wait, and writes nothing. */
   check(config: CheckedConfig): Promise<void>;

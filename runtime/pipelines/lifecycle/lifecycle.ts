@@ -7,7 +7,7 @@
  * Close: end everything in the order of the flow, hooks `stop`. Nothing here can stop a replica.
  */
 
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import { throttledLog } from '../../events/shared/pipeline-log.ts';
 import { throttling } from '../../events/shared/seams.ts';
 import { LogThrottle } from '../../kit/log-throttle.ts';
@@ -167,7 +167,7 @@ export class Lifecycle {
   #finishMerges(boundOf: (config: PipelineConfig) => number): readonly Promise<void>[] {
     const { checked, draining } = this.#running;
     return checked.pipelines.flatMap(({ config }) => {
-      if (!isMergedDefinition(config)) return [];
+      if (!isMergedStream(config)) return [];
       const late = sharedSignal(AbortSignal.timeout(Math.max(0, Math.ceil(boundOf(config)))), draining.signal);
       return this.#finishMerge(config.name, late) ?? [];
     });

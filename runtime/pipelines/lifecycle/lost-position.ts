@@ -2,7 +2,7 @@
  * Holds a pipeline on Kafka that has state and no position (E676). That happens on a new ensemble, once Kafka has let the group's offsets
  * expire, or if the old app was killed, so that they lag. It would count events that its state already has.
  *
- * It stays out of its group meanwhile, because Kafka's tools reset only the offsets of an empty one. A definition that merges has the same
+ * It stays out of its group meanwhile, because Kafka's tools reset only the offsets of an empty one. A stream that merges has the same
  * rule in streams/inputs/first-position.ts.
  */
 

@@ -1,6 +1,6 @@
 /**
- * Creates the pipelines of a start, one at a time and in their order. A definition that waits for its threads lets the later ones go
- * first, and is finished after them. So the threads of all definitions load at the same time.
+ * Creates the pipelines of a start, one at a time and in their order. A stream that waits for its threads lets the later ones go
+ * first, and is finished after them. So the threads of all streams load at the same time.
  */
 
 import type { CheckedPipeline } from '../base/config/check-pipelines.ts';

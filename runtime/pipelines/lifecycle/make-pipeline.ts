@@ -371,7 +371,7 @@ async function makeSink(
     letters,
     replies: repliesOf(checked, topic, services),
     peers: peersOf(services),
-    hasStreamReader: (key) => services.keyStates.get(pipeline)?.hasStreamReader(key) === true,
+    hasChunkReader: (key) => services.keyStates.get(pipeline)?.hasChunkReader(key) === true,
     areTasksPaused: () => services.pauses.has(storedName, { only: 'tasks' }),
     timeline: new TimelineWriter(services.timeline, store),
     limiters: services.limiters,

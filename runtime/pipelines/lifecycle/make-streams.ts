@@ -1,7 +1,7 @@
-/** Connects a pipeline's operators, or the steps of its definition, to their inputs, threads and feeders, and to a topic's growth. */
+/** Connects a pipeline's operators, or the steps of its stream, to their inputs, threads and feeders, and to a topic's growth. */
 
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import { mixerOf } from '../../../core/events/plan/upstream.ts';
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
@@ -49,7 +49,7 @@ export interface StreamServices extends StepServices, WriterServices {
   readonly rounds: Rounds;
   readonly discards: DiscardsByPipeline;
   readonly aroundCall?: AroundCall | undefined;
-  /** Only at a start: a definition calls it while its threads load, and continues once it resolves. */
+  /** Only at a start: a stream calls it while its threads load, and continues once it resolves. */
   readonly letOthersGo?: () => Promise<void>;
   readonly storedCopy: CopyServices['storedCopy'];
   /** The pipelines with a handler use these four too. */
@@ -76,7 +76,7 @@ interface MergeParts {
   readonly batchSize: number;
 }
 
-/** Reads the pipeline's inputs in the order of time: straight into a definition's steps, or into its topic. */
+/** Reads the pipeline's inputs in the order of time: straight into a stream's steps, or into its topic. */
 export function runMerge(
   request: MergeRequest,
   { checked, topic, lease, batchSize }: MergeParts,
@@ -166,7 +166,7 @@ export async function makeStreamRunner(
 async function openGaps({ config, operators }: CheckedPipeline, intake: Intake, services: StreamServices) {
   const { backfill, keptTables = [] } = operators[0]?.recipe ?? {};
   if (backfill === undefined || keptTables.length === 0 || intake.store.kind !== 'durable') return null;
-  const isMerged = isMergedDefinition(config);
+  const isMerged = isMergedStream(config);
   const runOf = () => {
     const pipeline = services.feeders().host.byName.get(config.name);
     return pipeline && services.merges().runOf(pipeline);

@@ -4,7 +4,7 @@
  */
 
 import { flowOf, isReader } from '../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import { deadLetterTopicOf, replyTopicOf, stateTopicOf } from '../../../core/events/topics/names.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { SplitRequest } from '../../../core/hooks/split-change-log.ts';
@@ -37,9 +37,7 @@ export async function openTopics(
     const failures: unknown[] = [];
     const open = async (topic: CheckedTopic): Promise<Topic> => {
       const survey = surveyOf(topic, checked, problems);
-      const definition = checked.pipelines.find(
-        ({ config }) => config.topic === topic.name && isMergedDefinition(config),
-      );
+      const definition = checked.pipelines.find(({ config }) => config.topic === topic.name && isMergedStream(config));
       if (definition === undefined) return await openTopic(topic, services, survey);
       const state = { ...needed(definition, stateTopicOf(definition.config.storedName), 'state'), input: undefined };
       if (services.topics.get(state.name) === undefined) {

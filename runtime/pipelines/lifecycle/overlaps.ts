@@ -23,7 +23,7 @@ export const OPERATIONS = {
   dryRedrive: 'a dry run of a redrive',
   /** The computing, which writes to no topic. */
   backfill: 'a backfill',
-  /** Replaces a definition's state with that of its backfill. */
+  /** Replaces a stream's state with that of its backfill. */
   switch: 'a backfill',
   /** Rewrites one pipeline's stored data into today's form. */
   conversion: 'a conversion',

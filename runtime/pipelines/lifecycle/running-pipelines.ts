@@ -95,7 +95,7 @@ export interface RunningOptions {
   readonly catalog?: CatalogAccess;
   /** @internal Called for each configuration, before its topics open. Default: nothing was stored before. */
   readonly upgrade?: UpgradeData;
-  /** @internal Called for the first configuration with a definition. Default: nothing was stored before. */
+  /** @internal Called for the first configuration with a stream. Default: nothing was stored before. */
   readonly converterOf?: (running: RunningPipelines) => Promise<Converter>;
   /** This process's names among the processes that share the configuration. Default: not shared. */
   readonly sharing?: SharingNames | null;
@@ -137,7 +137,7 @@ export class RunningPipelines {
   readonly closing = sharedAbort();
   /** runtime/streams/backfill sets it. */
   backfillSignsOf: (pipeline: string) => HealthSigns = () => ({});
-  /** Undefined until a configuration has a definition. */
+  /** Undefined until a configuration has a stream. */
   converter: Converter | undefined;
   /** Calls of `publish` and `request` whose events are not in their durable topic yet. */
   publishing = 0;

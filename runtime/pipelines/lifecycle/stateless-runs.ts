@@ -1,5 +1,5 @@
 /**
- * Counts how often a definition has had a version without any state or table (E755).
+ * Counts how often a stream has had a version without any state or table (E755).
  *
  * A partition's list of steps shows what a deploy adds. But such a version keeps no list, so its events would pass unnoticed. The list
  * has the count that it has last seen: if that has risen, all steps and tables lack events.

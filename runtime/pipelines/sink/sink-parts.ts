@@ -61,7 +61,7 @@ export interface SinkOptions extends StartGateOptions {
   readonly letters: DeadLetters;
   readonly replies: Replies;
   readonly peers: RequestPeers;
-  readonly hasStreamReader: (key: string) => boolean;
+  readonly hasChunkReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
   readonly timeline: TimelineWriter;
   readonly hooks: HookTable;

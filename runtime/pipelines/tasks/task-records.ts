@@ -34,7 +34,7 @@ import {
 } from '../event-path/commit/commit.ts';
 import { type Draft, taskNote } from '../event-path/commit/draft.ts';
 import type { Intake, StoreView } from '../event-path/intake/intake.ts';
-import type { StreamWriter } from '../keys/key-streams/stream-writer.ts';
+import type { ChunkWriter } from '../keys/key-streams/stream-writer.ts';
 
 const REBALANCE_KEEP_MS = 86_400_000;
 
@@ -80,13 +80,13 @@ export interface TaskWrite {
 }
 
 export class TaskRecords implements CommitPart {
-  readonly streams: StreamWriter;
+  readonly streams: ChunkWriter;
   readonly #intake: TaskIntake;
   readonly #commits: Pick<Commits, 'add'>;
   /** For each draft: the last ref that it has given to each task name, by the refs' prefix. */
   readonly #lastRefs = new WeakMap<Draft, Map<string, string>>();
 
-  constructor(intake: TaskIntake, commits: Pick<Commits, 'add'>, streams: StreamWriter) {
+  constructor(intake: TaskIntake, commits: Pick<Commits, 'add'>, streams: ChunkWriter) {
     this.streams = streams;
     this.#intake = intake;
     this.#commits = commits;

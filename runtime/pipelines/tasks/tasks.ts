@@ -34,7 +34,7 @@ import type { SentTasks } from '../base/handler/sent-tasks.ts';
 import { CHECKPOINT, WRITE } from '../base/handler/task-writes.ts';
 import type { CommitPart, Commits, HeldCommits } from '../event-path/commit/commit.ts';
 import type { LeavingTasks } from '../event-path/intake/handover.ts';
-import { StreamWriter } from '../keys/key-streams/stream-writer.ts';
+import { ChunkWriter } from '../keys/key-streams/stream-writer.ts';
 import { AwaitedCalls } from './awaited-calls.ts';
 import { BackoffShift } from './backoff-shift.ts';
 import { DetachedCalls } from './detached-calls.ts';
@@ -57,7 +57,7 @@ interface TasksOptions extends TaskEnvironment {
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
   readonly main: MainServices;
   readonly timeline: { readonly isOn: boolean };
-  readonly hasStreamReader: (key: string) => boolean;
+  readonly hasChunkReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
   readonly commits: Pick<Commits, 'add'> & HeldCommits;
 }
@@ -108,7 +108,7 @@ export class Tasks implements LeavingTasks {
 
   constructor(options: TasksOptions) {
     const { intake, sent, commits, seams, signal } = options;
-    const records = new TaskRecords(intake, commits, new StreamWriter(intake, options.hasStreamReader));
+    const records = new TaskRecords(intake, commits, new ChunkWriter(intake, options.hasChunkReader));
     const { clock } = seams;
     const { unhandled } = options.bars;
     const eager = this.#newEagerStarts(options, records);

@@ -27,7 +27,7 @@ interface TripEndsOptions {
   readonly records: TaskRecords;
   readonly commits: Pick<Commits, 'add'>;
   readonly timeline: { readonly isOn: boolean };
-  readonly hasStreamReader: (key: string) => boolean;
+  readonly hasChunkReader: (key: string) => boolean;
   readonly onFree: (task: StoredTask) => void;
 }
 
@@ -76,9 +76,9 @@ export class TripEnds implements CommitPart {
 
   /** The job has written no chunks, so its stream needs an end only for a reader. */
   addRecords(commit: Commit, draft: Draft): void {
-    const { records, hasStreamReader } = this.#options;
+    const { records, hasChunkReader } = this.#options;
     const task = endedTripOf(commit);
-    if (task !== undefined && hasStreamReader(task.key)) records.streams.end(task, 'done', draft);
+    if (task !== undefined && hasChunkReader(task.key)) records.streams.end(task, 'done', draft);
   }
 
   onCommitted(commit: Commit): void {

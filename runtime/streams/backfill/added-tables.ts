@@ -10,7 +10,7 @@ import { tablesIn } from '../../../core/events/backfill/branch.ts';
 import { READ_ENTRY } from '../../../core/events/backfill/read-record.ts';
 import { unmarkedTables } from '../../../core/events/backfill/step-notes.ts';
 import type { Remark } from '../../../core/events/notices/remarks.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../core/events/operators/state-table.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
@@ -24,7 +24,7 @@ import { statelessRunsOf } from '../../pipelines/lifecycle/stateless-runs.ts';
 import { coversAll, type Offsets, ownPartitionsOf } from '../../pipelines/operations/keys/catch-up.ts';
 import type { Sink } from '../../pipelines/sink/sink.ts';
 import type { OperatorRunner } from '../operators/operator-runner.ts';
-import type { Fill, FillServices, Outcome } from './fill.ts';
+import type { AddedTablesRun, FillServices, Outcome } from './fill.ts';
 import { recipeIn } from './request.ts';
 
 const LOOK_MS = 100;
@@ -63,7 +63,7 @@ export class AddedTables {
   readonly #watches = new WeakMap<Sink, Watch>();
   /** By pipeline. None rejects. */
   readonly #tries = new Map<string, Promise<void>>();
-  readonly #fills = new Map<string, Fill>();
+  readonly #fills = new Map<string, AddedTablesRun>();
   /** The pipelines that have a backfill which somebody has asked for. */
   readonly #yielded = new Set<string>();
 
@@ -229,10 +229,10 @@ export class AddedTables {
       if (tables?.length === 0) watch.lacking = [];
       else watch.isSettled = false;
       if (tables === null || tables.length === 0) return undefined;
-      const { Fill } = await import('./fill.ts');
+      const { AddedTablesRun } = await import('./fill.ts');
       if (this.#yielded.has(pipeline)) return undefined;
       const onLacking = (lacking: readonly LackedPast[]) => this.#show(pipeline, watch, lacking);
-      const fill = new Fill(this.#running, pipeline, this.#services, { onLacking, marked: watch.marked });
+      const fill = new AddedTablesRun(this.#running, pipeline, this.#services, { onLacking, marked: watch.marked });
       this.#fills.set(pipeline, fill);
       return await fill.run();
     } catch (error) {
@@ -276,7 +276,7 @@ export class AddedTables {
       const table = tables[0] as StateTable;
       const past = { hasHadEvents: timed?.outlook(table) != null, statelessRuns: statelessRunsOf(sink.intake.store) };
       const ofGaps = { read: table.peek(READ_ENTRY), missed: gaps?.of(partition) };
-      return recipe.listIn({ stored: table.peek(DEFINITION_ENTRY), ...past, ...ofGaps }, 0);
+      return recipe.listIn({ stored: table.peek(STEP_LIST_ENTRY), ...past, ...ofGaps }, 0);
     });
     // A pipeline that is held has its own finding.
     const clear = lists.flatMap((list) => (typeof list === 'string' ? [] : [list]));

@@ -16,7 +16,7 @@ import type { RunningPipelines } from '../../pipelines/lifecycle/running-pipelin
 import { catchUp } from '../../pipelines/operations/keys/catch-up.ts';
 import { repeatWithoutRefused } from './compacted-rows.ts';
 import { type BackfillServices, Computation, type Starter } from './computation.ts';
-import { LiveDefinition } from './live.ts';
+import { LiveStream } from './live.ts';
 import { markChanged } from './outdated-values.ts';
 import { type Plan, planBackfill } from './plan.ts';
 import { type BackfillRequest, Refusal } from './request.ts';
@@ -37,15 +37,15 @@ export class Backfill {
   #claim: Claim | null = null;
   /** When it has last written a piece, in elapsed time. */
   #pieceMs = 0;
-  #live: LiveDefinition;
+  #live: LiveStream;
 
-  /** @throws RangeError unless it is a definition that runs */
+  /** @throws RangeError unless it is a stream that runs */
   constructor(running: RunningPipelines, table: string, request: BackfillRequest, services: BackfillServices) {
     this.#services = services;
     this.#running = running;
     this.#table = table;
     this.#request = request;
-    this.#live = new LiveDefinition(running, table, request);
+    this.#live = new LiveStream(running, table, request);
   }
 
   get remark(): Remark {
@@ -81,7 +81,7 @@ export class Backfill {
     }
   }
 
-  /** Runs until it is done, or something else needs the definition. */
+  /** Runs until it is done, or something else needs the stream. */
   async #untilEnded(signal: AbortSignal, end: (cause: string) => void): Promise<BackfillReport> {
     signal.addEventListener('abort', () => (this.isEnding = !this.isSwitching), { once: true });
     const abort = (by: string): void => end(`${by} has begun. Repeat it after that`);
@@ -90,7 +90,7 @@ export class Backfill {
     try {
       await raceAbort(begun, signal);
       // The operation before may have replaced its steps.
-      this.#live = new LiveDefinition(this.#running, this.#table, this.#request);
+      this.#live = new LiveStream(this.#running, this.#table, this.#request);
       stopWatching = this.#live.watch(end);
       return await repeatWithoutRefused(this.#live, () => this.#compute(signal, end));
     } catch (error) {

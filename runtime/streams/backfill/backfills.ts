@@ -5,7 +5,7 @@ import { causeOfMissed, joinedMissed, tablesLacking } from '../../../core/events
 import type { BackfillReport } from '../../../core/events/backfill/report.ts';
 import { type StepNotes, unfinishedTables } from '../../../core/events/backfill/step-notes.ts';
 import type { FollowNotices, Remark } from '../../../core/events/notices/remarks.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { splitTableName, tableNameOf } from '../../../core/kit/table-names.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { type CheckedPipeline, keptTablesOf } from '../../pipelines/base/config/check-pipelines.ts';
@@ -28,7 +28,7 @@ export class Backfills {
   readonly added: AddedTables;
   readonly #running: RunningPipelines;
   readonly #services: BackfillServices;
-  /** By the name of their definition. */
+  /** By the name of their stream. */
   readonly #open = new Map<string, Backfill>();
   readonly #ends = new Map<string, Promise<unknown>>();
   /** By stored name: the removal of the stores that a crash has left. None rejects. */
@@ -57,7 +57,7 @@ export class Backfills {
     follow({ list: () => this.#remarks(), measure });
   }
 
-  /** @param table  or the name of a definition, for all its tables */
+  /** @param table  or the name of a stream, for all its tables */
   async run(table: string, request: BackfillRequest): Promise<BackfillReport> {
     const { name, storedName } = this.#running.configOf(splitTableName(table)[0]);
     const [{ Backfill }] = await Promise.all([import('./backfill.ts'), this.#cleanUp(storedName)]);
@@ -113,7 +113,7 @@ export class Backfills {
     const recipeOf = recipeIn(this.#running, pipeline);
     const states = recipeOf && this.#running.byName.get(pipeline)?.stages.sink?.states?.ready().values();
     const partitions = [...(states ?? [])]
-      .flatMap(({ tables }) => notesIn(() => tables[0]?.peek(DEFINITION_ENTRY)))
+      .flatMap(({ tables }) => notesIn(() => tables[0]?.peek(STEP_LIST_ENTRY)))
       .filter(hasNote);
     return recipeOf === undefined || partitions.length === 0 ? null : { pipeline, graph: recipeOf().graph, partitions };
   }

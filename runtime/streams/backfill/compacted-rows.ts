@@ -1,7 +1,7 @@
 /**
  * Refuses a backfill whose `groupBy` or `combineLatest` would lose a row (E751).
  *
- * Compaction keeps a key's last event, which need not be its newest. Only the definition's state still has the newer one, and no backfill
+ * Compaction keeps a key's last event, which need not be its newest. Only the stream's state still has the newer one, and no backfill
  * can compute that again. So this compares the two states, row by row.
  */
 
@@ -9,7 +9,7 @@ import type { StepFacts } from '../../../core/events/backfill/branch.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import type { TableEntries } from '../../../core/events/operators/table-edit.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
-import type { Cut, LiveDefinition } from './live.ts';
+import type { Cut, LiveStream } from './live.ts';
 import type { Plan } from './plan.ts';
 import type { Shadow } from './shadow.ts';
 
@@ -22,8 +22,8 @@ interface Compared {
   readonly cut: Pick<Cut, 'states' | 'lists'>;
 }
 
-/** It yields between its pages. For each, the definition has to stand still, with the backfill at the same cut. @throws Refusal */
-export async function* checkRows(live: LiveDefinition, { plan, shadow, cut }: Compared): AsyncGenerator<void> {
+/** It yields between its pages. For each, the stream has to stand still, with the backfill at the same cut. @throws Refusal */
+export async function* checkRows(live: LiveStream, { plan, shadow, cut }: Compared): AsyncGenerator<void> {
   for (const { step, side, topic } of inputsWithRows(plan))
     for (const state of cut.states) {
       const rows = live.recipe.rowsOf(cut.lists.get(state.partition) ?? {}, step.name);
@@ -42,10 +42,7 @@ export async function* checkRows(live: LiveDefinition, { plan, shadow, cut }: Co
 }
 
 /** One step that `checkRows` refuses holds up no other table: the backfill begins again, and its plan then leaves that step out. */
-export async function repeatWithoutRefused<Result>(
-  live: LiveDefinition,
-  backfill: () => Promise<Result>,
-): Promise<Result> {
+export async function repeatWithoutRefused<Result>(live: LiveStream, backfill: () => Promise<Result>): Promise<Result> {
   for (;;) {
     const refusedBefore = live.refusedSteps.size;
     try {
@@ -70,7 +67,7 @@ function inputsWithRows({ branch: { graph, running }, compacted }: Plan) {
   );
 }
 
-async function* pagesOf(live: LiveDefinition, state: PartitionState, prefix: string): AsyncGenerator<TableEntries> {
+async function* pagesOf(live: LiveStream, state: PartitionState, prefix: string): AsyncGenerator<TableEntries> {
   const { clock } = live.services.seams;
   const below = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
   for (let from = prefix; ;) {

@@ -10,7 +10,7 @@ import type { IsCounted } from '../../../core/events/results/set-aside.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { countedBy } from './counted-letters.ts';
 import { FailedEvents, type OpenLetters } from './failed-events.ts';
-import type { Cut, LiveDefinition } from './live.ts';
+import type { Cut, LiveStream } from './live.ts';
 import type { Plan } from './plan.ts';
 import { Reader } from './reader.ts';
 import { Shadow } from './shadow.ts';
@@ -52,13 +52,13 @@ export class Computation {
   readonly shadow: Shadow;
   readonly failed: FailedEvents;
   readonly switch: Switch;
-  readonly #live: LiveDefinition;
+  readonly #live: LiveStream;
   readonly #services: BackfillServices;
   readonly #starter: Starter;
   readonly #reader: Reader;
   #obstacle: string | null = null;
 
-  constructor(live: LiveDefinition, plan: Plan, services: BackfillServices, starter: Starter) {
+  constructor(live: LiveStream, plan: Plan, services: BackfillServices, starter: Starter) {
     const { signal, skipFailed, command } = starter;
     const onRedriven = (cause: string): void => starter.interrupt(cause);
     const failed = new FailedEvents(live.name, { letters: services.letters, branch: plan.branch, onRedriven });

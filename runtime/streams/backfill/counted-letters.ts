@@ -1,5 +1,5 @@
 /**
- * Says which of the values that the definition has set aside a backfill has counted, so that their dead letters can be closed (E597).
+ * Says which of the values that the stream has set aside a backfill has counted, so that their dead letters can be closed (E597).
  * A letter stays open whenever that is in doubt.
  *
  * Bound: it remembers `IDS_MAX` events that the backfill has set aside too. Beyond that, all letters of their step and cause stay.
@@ -12,7 +12,7 @@ import { eventTimeMs } from '../../../core/events/operators/event-clock.ts';
 import type { IsCounted } from '../../../core/events/results/set-aside.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { SetAsideValue } from '../operators/bad-results.ts';
-import type { Cut, LiveDefinition } from './live.ts';
+import type { Cut, LiveStream } from './live.ts';
 import type { Plan } from './plan.ts';
 
 const IDS_MAX = 100_000;
@@ -56,7 +56,7 @@ interface Counting {
   readonly uncounted: Uncounted;
 }
 
-export function countedBy(live: LiveDefinition, { plan, cut, cutMs, uncounted }: Counting): IsCounted {
+export function countedBy(live: LiveStream, { plan, cut, cutMs, uncounted }: Counting): IsCounted {
   const { branch, cutoff, starts } = plan;
   const inputs = live.recipe.inputs(() => cutMs);
   const wasRead = ({ topic, partition, offset, time }: DeadLetter): boolean => {

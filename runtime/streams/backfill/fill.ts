@@ -19,7 +19,7 @@ import { catchUp } from '../../pipelines/operations/keys/catch-up.ts';
 import { repeatWithoutRefused } from './compacted-rows.ts';
 import { type BackfillServices, Computation } from './computation.ts';
 import { FailedEvents } from './failed-events.ts';
-import { type Cut, LiveDefinition } from './live.ts';
+import { type Cut, LiveStream } from './live.ts';
 import { canFindOwnKeys, obstacleIn } from './obstacles.ts';
 import { markChanged, markValues } from './outdated-values.ts';
 import { type Plan, planBackfill } from './plan.ts';
@@ -44,7 +44,7 @@ interface Watcher {
   readonly marked: Set<string>;
 }
 
-export class Fill {
+export class AddedTablesRun {
   readonly #running: RunningPipelines;
   readonly #pipeline: string;
   readonly #services: FillServices;
@@ -85,7 +85,7 @@ export class Fill {
     let stopWatching = (): void => {};
     try {
       await raceAbort(begun, this.#signal);
-      const live = new LiveDefinition(this.#running, this.#pipeline, { countLetters: async () => 0, ownShare: true });
+      const live = new LiveStream(this.#running, this.#pipeline, { countLetters: async () => 0, ownShare: true });
       stopWatching = live.watch((cause) => this.interrupt(cause));
       if (await markChanged(live, this.#signal)) return { type: 'done' };
       return await repeatWithoutRefused(live, () => this.#fill(live));
@@ -100,7 +100,7 @@ export class Fill {
     }
   }
 
-  async #fill(live: LiveDefinition): Promise<Outcome> {
+  async #fill(live: LiveStream): Promise<Outcome> {
     this.#lacking = [];
     const plan = await this.#plan(live);
     if (plan !== null) await this.#compute(live, plan);
@@ -110,7 +110,7 @@ export class Fill {
   }
 
   /** Null if no part may run. */
-  async #plan(live: LiveDefinition): Promise<Plan | null> {
+  async #plan(live: LiveStream): Promise<Plan | null> {
     const [signal, { graph }] = [this.#signal, live.recipe];
     const lists = [...(await live.whileStill((cut) => cut, signal)).lists.values()];
     const parts = addedParts(graph, lists);
@@ -134,7 +134,7 @@ export class Fill {
   }
 
   /** The backfill cannot leave out a result of earlier options, because it makes other results. */
-  async #ofResultLetters({ name }: LiveDefinition, { branch, changed }: AddedPart): Promise<string | null> {
+  async #ofResultLetters({ name }: LiveStream, { branch, changed }: AddedPart): Promise<string | null> {
     if (changed.length === 0) return null;
     const failed = new FailedEvents(name, { letters: this.#services.letters, branch, onRedriven() {} });
     await raceAbort(failed.update(), this.#signal);
@@ -142,19 +142,19 @@ export class Fill {
     return `an earlier result is a dead letter, which would count twice. First run threadkeeper events dlq redrive ${name}, or discard it`;
   }
 
-  async #leaveOut(live: LiveDefinition, part: AddedPart, cause: string): Promise<void> {
+  async #leaveOut(live: LiveStream, part: AddedPart, cause: string): Promise<void> {
     this.#lacking.push({ tables: tablesIn(part.branch.stored).map((one) => tableNameOf(live.name, one)), cause });
     await this.#markReturned(live, part);
   }
 
-  async #markReturned(live: LiveDefinition, { returned }: AddedPart): Promise<void> {
+  async #markReturned(live: LiveStream, { returned }: AddedPart): Promise<void> {
     for (const table of tablesIn(returned)) {
       if (!this.#watcher.marked.has(table)) await markValues(live, { table, untilMs: Infinity }, this.#signal);
       this.#watcher.marked.add(table);
     }
   }
 
-  async #compute(live: LiveDefinition, plan: Plan): Promise<void> {
+  async #compute(live: LiveStream, plan: Plan): Promise<void> {
     const { log } = live.services.seams;
     const tables = plan.report.tables.join(', ');
     await this.#services.cleanUp(live.config.storedName);
@@ -182,7 +182,7 @@ export class Fill {
     for (const text of [...ofFailures, ...ofLosses]) log.warn(`the backfill of ${tables}: ${text}`);
   }
 
-  async #judgeFailures(live: LiveDefinition, { shadow, failed, switch: { hasBegun } }: Computation, cut: Cut) {
+  async #judgeFailures(live: LiveStream, { shadow, failed, switch: { hasBegun } }: Computation, cut: Cut) {
     // With `skip`, no failure leaves a letter, and every table does without such events.
     const skips = live.config.handling.onPoison === 'skip';
     const refuses = this.#changed.length > 0 && !hasBegun;

@@ -1,4 +1,4 @@
-/** The running definition, as a backfill sees it: where it stands, what keeps it from a switch, and what ends the backfill. */
+/** The running stream, as a backfill sees it: where it stands, what keeps it from a switch, and what ends the backfill. */
 
 import { READ_ENTRY, type ReadRecord, readRecordIn } from '../../../core/events/backfill/read-record.ts';
 import { type StepNotes, withGapOf } from '../../../core/events/backfill/step-notes.ts';
@@ -7,7 +7,7 @@ import { timesOf } from '../../../core/events/envelope/event-times.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../core/events/operators/state-table.ts';
 import { placeOfKey } from '../../../core/events/state/kept-values.ts';
 import type { KeyStore } from '../../../core/events/state/key-store.ts';
@@ -25,13 +25,13 @@ import type { StreamLoop } from '../loop/stream-loop.ts';
 import type { OperatorRunner } from '../operators/operator-runner.ts';
 import { type BackfillRequest, type Recipe, Refusal, recipeIn } from './request.ts';
 
-/** The definition between two batches, with nothing uncommitted. */
+/** The stream between two batches, with nothing uncommitted. */
 export interface Cut {
   /** The first offsets that it has not handled. */
   readonly positions: readonly InputPosition[];
   /** By partition, for those that have had an event. */
   readonly watermarks: ReadonlyMap<number, number>;
-  /** They may be used only while the definition stands still. */
+  /** They may be used only while the stream stands still. */
   readonly states: readonly PartitionState[];
   readonly lists: ReadonlyMap<number, StepNotes>;
   /** By partition: what its state has come from. */
@@ -40,7 +40,7 @@ export interface Cut {
   readonly hasDueResults: boolean;
 }
 
-export class LiveDefinition {
+export class LiveStream {
   readonly name: string;
   readonly config: ReturnType<RunningPipelines['configOf']>;
   readonly recipe: Recipe;
@@ -184,7 +184,7 @@ export class LiveDefinition {
     this.#checkPartitions();
   }
 
-  /** No event, tick or commit of the definition runs during the work. @throws Refusal unless this process has all partitions */
+  /** No event, tick or commit of the stream runs during the work. @throws Refusal unless this process has all partitions */
   async whileStill<Result>(work: (cut: Cut) => Result | Promise<Result>, signal: AbortSignal): Promise<Result> {
     signal.throwIfAborted();
     await raceAbort(this.sink.intake.subscription.joined(), signal);
@@ -205,7 +205,7 @@ export class LiveDefinition {
       const outlook = runner.links[0]?.operator.timed?.outlook(table) ?? null;
       const list = recipe.listIn(
         {
-          stored: table.peek(DEFINITION_ENTRY),
+          stored: table.peek(STEP_LIST_ENTRY),
           hasHadEvents: outlook !== null,
           latestMs: outlook?.latestMs,
           statelessRuns,
@@ -253,7 +253,7 @@ export class LiveDefinition {
     return [{ topic: topic.name, topicId, offsets: places.map((place) => place?.unsettled ?? 0) }];
   }
 
-  /** Call it while the definition stands still. @returns why it cannot switch yet. Null if it can @throws Refusal */
+  /** Call it while the stream stands still. @returns why it cannot switch yet. Null if it can @throws Refusal */
   async obstacleAt(cut: Cut, signal: AbortSignal): Promise<string | null> {
     const { store } = this.sink.intake;
     await this.checkNothingIsAside(signal);
@@ -267,7 +267,7 @@ export class LiveDefinition {
     return null;
   }
 
-  /** Later events pass a delayed one. The definition would never give those to the new state, and the backfill ends before them. */
+  /** Later events pass a delayed one. The stream would never give those to the new state, and the backfill ends before them. */
   async #mayBeOvertaken({ topic, offsets }: InputPosition, signal: AbortSignal): Promise<boolean> {
     const propagator = this.services.topics.get(topic)?.isStored ? this.services.topics.named(topic).propagator : null;
     const isDelayed = async (offset: number, partition: number): Promise<boolean> => {

@@ -1,4 +1,4 @@
-/** Notes the ids of a definition's inputs, and which of them are compacted or get transactions (E772). */
+/** Notes the ids of a stream's inputs, and which of them are compacted or get transactions (E772). */
 
 import { firstInputsIn, firstInputsPath, withInputs } from '../../../core/events/backfill/first-inputs.ts';
 import { isSame } from '../../../core/events/plan/differences.ts';

@@ -6,21 +6,21 @@ import { obstacleOfEdits } from '../../../core/events/backfill/manual-edits.ts';
 import { erasedMsIn, erasedPath, unnotedErasesPath } from '../../../core/events/erase/last-erase.ts';
 import { jsonIn } from '../../events/shared/znodes.ts';
 import { hasEventsBefore } from '../../pipelines/operations/reprocess/unnoted-erases.ts';
-import type { LiveDefinition } from './live.ts';
+import type { LiveStream } from './live.ts';
 import type { Plan } from './plan.ts';
 
 /** They need only each key's last value. */
 const OF_ROWS = ['groupBy', 'combineLatest', 'keep'];
 
 /** Null if nothing is in the way. */
-export async function obstacleIn(plan: Plan, part: AddedPart, live: LiveDefinition, signal: AbortSignal) {
+export async function obstacleIn(plan: Plan, part: AddedPart, live: LiveStream, signal: AbortSignal) {
   const ofSteps = ofOlderSteps(plan) ?? ofChanged(plan, part.changed, live);
   const ofEdits = obstacleOfEdits(tablesIn(part.branch.stored), live.sink.intake.store);
   return ofSteps ?? ofEdits ?? (await ofUnnotedEdits(part, live)) ?? (await ofErases(plan, live, signal));
 }
 
 /** A `setState` before the upgrade has left no note. An added table had no values then. */
-async function ofUnnotedEdits({ changed, returned }: AddedPart, { services, config, recipe }: LiveDefinition) {
+async function ofUnnotedEdits({ changed, returned }: AddedPart, { services, config, recipe }: LiveStream) {
   if (tablesIn([...recipe.graph.from(changed), ...returned]).length === 0) return null;
   const noted = await services.znodes.read(unnotedErasesPath(config.storedName));
   if (erasedMsIn(jsonIn(noted?.data ?? null)) === null) return null;
@@ -28,7 +28,7 @@ async function ofUnnotedEdits({ changed, returned }: AddedPart, { services, conf
 }
 
 /** The values behind a changed step have the mark, but they may have events that are gone. No worse value may replace them. */
-function ofChanged({ branch, cutoff }: Plan, changed: AddedPart['changed'], live: LiveDefinition): string | null {
+function ofChanged({ branch, cutoff }: Plan, changed: AddedPart['changed'], live: LiveStream): string | null {
   const way = branch.graph.upTo(changed);
   const hasHadLostEvents = way.some(({ name }) => cutoff?.added.includes(name) === false);
   const lacking = way.find(({ name }) => cutoff?.marking.includes(name));
@@ -39,7 +39,7 @@ function ofChanged({ branch, cutoff }: Plan, changed: AddedPart['changed'], live
 }
 
 /** Otherwise a key's value may be from another worker, which would not remove a mark that comes after its own backfill. */
-export function canFindOwnKeys(live: LiveDefinition, branch: Plan['branch']): boolean {
+export function canFindOwnKeys(live: LiveStream, branch: Plan['branch']): boolean {
   return live.hasAllPartitions || !hasOwnKeys(branch);
 }
 
@@ -53,7 +53,7 @@ function ofOlderSteps({ branch: { stored, running }, cutoff }: Plan): string | n
 }
 
 /** An erase removes no events for a key that a step has made. One that was not noted has hidden none on Kafka either. */
-async function ofErases({ branch, starts }: Plan, { services, config }: LiveDefinition, signal: AbortSignal) {
+async function ofErases({ branch, starts }: Plan, { services, config }: LiveStream, signal: AbortSignal) {
   const timeAt = async (path: string) => erasedMsIn(jsonIn((await services.znodes.read(path))?.data ?? null));
   const erasedMs = hasOwnKeys(branch) ? await timeAt(erasedPath(config.storedName)) : null;
   const upgradedMs = await timeAt(unnotedErasesPath(config.storedName));

@@ -9,14 +9,14 @@
 import type { StepFacts, StepGraph } from '../../../core/events/backfill/branch.ts';
 import { notedAs, unmarkedTables } from '../../../core/events/backfill/step-notes.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { KeptChange } from '../../../core/events/results/kept-changes.ts';
 import { keyRangesOf, rankIn } from '../../../core/events/state/kept-values.ts';
 import type { KeyStore } from '../../../core/events/state/key-store.ts';
 import { isPartialRecord, windowIn } from '../../../core/events/state/partial-mark.ts';
 import { tableNameOf } from '../../../core/kit/table-names.ts';
 import { takeTurn } from '../../kit/take-turn.ts';
-import type { Cut, LiveDefinition } from './live.ts';
+import type { Cut, LiveStream } from './live.ts';
 import { requireCommit, TableEdits } from './table-edits.ts';
 
 const PAGE = 256;
@@ -35,7 +35,7 @@ interface Outdated {
 }
 
 /** Marks the tables behind changed steps. @returns false if none was due */
-export async function markChanged(live: LiveDefinition, signal: AbortSignal): Promise<boolean> {
+export async function markChanged(live: LiveStream, signal: AbortSignal): Promise<boolean> {
   const { lists } = await live.whileStill((cut) => cut, signal);
   const tables = unmarkedTables(live.recipe.graph, [...lists.values()]);
   if (tables.size === 0) return false;
@@ -51,15 +51,15 @@ export async function markChanged(live: LiveDefinition, signal: AbortSignal): Pr
   return true;
 }
 
-function removeNotes(live: LiveDefinition, { states, lists }: Cut): Promise<void> {
+function removeNotes(live: LiveStream, { states, lists }: Cut): Promise<void> {
   const noted = states.filter(({ partition }) => lists.get(partition)?.unmarked !== undefined);
   return new TableEdits(live).putInAll(noted, ({ partition }) => {
     const { unmarked: _, ...list } = lists.get(partition) ?? {};
-    return [[DEFINITION_ENTRY, list]];
+    return [[STEP_LIST_ENTRY, list]];
   });
 }
 
-export async function markValues(live: LiveDefinition, outdated: Outdated, signal: AbortSignal): Promise<void> {
+export async function markValues(live: LiveStream, outdated: Outdated, signal: AbortSignal): Promise<void> {
   const { intake, parts } = live.sink;
   const marks = marksFor(outdated, (use) => intake.store.mirror.read(use), live);
   const looksMax = Math.ceil(new TableEdits(live).recordsMax / (2 * RECORDS_PER_MARK));
@@ -73,7 +73,7 @@ export async function markValues(live: LiveDefinition, outdated: Outdated, signa
 }
 
 /** It yields null for what needs no mark. What `setState` has written has no rank, and gets none. */
-function* marksFor({ table, untilMs }: Outdated, read: Read, live: LiveDefinition): Generator<Mark | null, undefined> {
+function* marksFor({ table, untilMs }: Outdated, read: Read, live: LiveStream): Generator<Mark | null, undefined> {
   const field = keepsTotals(live.recipe.graph, table) && ({ isResult: true } as const);
   for (const { from: first, before } of keyRangesOf(table))
     for (const key of namesFrom(first, (from) => read((records) => records.keyNames({ from, before, limit: PAGE })))) {

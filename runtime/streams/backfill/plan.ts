@@ -24,7 +24,7 @@ import { growthsAfter } from '../../pipelines/operations/reprocess/growths.ts';
 import { unnotedEraseWarnings } from '../../pipelines/operations/reprocess/unnoted-erases.ts';
 import { boundsOf, eventsBetween } from '../feeders/merge-input.ts';
 import { Corrections, type StoredCorrections } from '../inputs/corrections.ts';
-import type { LiveDefinition } from './live.ts';
+import type { LiveStream } from './live.ts';
 
 export interface Plan {
   readonly branch: Branch;
@@ -52,7 +52,7 @@ export interface PlanOptions extends BackfillOptions {
 }
 
 /** @throws Refusal */
-export async function planBackfill(live: LiveDefinition, table: string, options: PlanOptions): Promise<Plan> {
+export async function planBackfill(live: LiveStream, table: string, options: PlanOptions): Promise<Plan> {
   const wanted = options.branch ?? branchOf(live.recipe.graph, tablesNamed(live, splitTableName(table)[1]));
   if (options.branch === undefined) await live.checkNothingIsAside(options.signal);
   const { inputs, ...known } = await gather(live, wanted, options);
@@ -75,7 +75,7 @@ export async function planBackfill(live: LiveDefinition, table: string, options:
   };
 }
 
-async function gather(live: LiveDefinition, { graph, running }: Branch, { from, signal }: PlanOptions) {
+async function gather(live: LiveStream, { graph, running }: Branch, { from, signal }: PlanOptions) {
   const { services, config } = live;
   const { watermarks, lists, records } = await live.whileStill((cut) => cut, signal);
   const stored = firstInputsIn(await readJson(live, firstInputsPath(config.storedName)));
@@ -101,7 +101,7 @@ function partsOf({ graph, stored }: Branch): readonly Branch[] {
 }
 
 /** One table that cannot be computed again does not hold up the others. @throws Refusal if none is left */
-function provenPartOf(parts: readonly Branch[], factsOf: (branch: Branch) => BackfillFacts, live: LiveDefinition) {
+function provenPartOf(parts: readonly Branch[], factsOf: (branch: Branch) => BackfillFacts, live: LiveStream) {
   const judged = parts.map((part) => {
     const [known] = part.running.flatMap(({ name }) => live.refusedSteps.get(name) ?? []);
     return { ...part, refusal: known ?? refusalOf(factsOf(part), cutoffOf(factsOf(part))) };
@@ -123,7 +123,7 @@ function namesOf(pipeline: string, steps: Branch['stored']): readonly string[] {
 }
 
 /** @param name  '' for all */
-function tablesNamed(live: LiveDefinition, name: string): Branch['stored'] {
+function tablesNamed(live: LiveStream, name: string): Branch['stored'] {
   const all = live.recipe.graph.steps.filter(({ table }) => table !== null);
   if (all.length === 0)
     throw live.refusal(`it has no keep. To emit its results again, run: threadkeeper events reprocess ${live.name}`);
@@ -148,11 +148,11 @@ function reportOf(
   };
 }
 
-async function readJson({ services }: LiveDefinition, path: string): Promise<unknown> {
+async function readJson({ services }: LiveStream, path: string): Promise<unknown> {
   return jsonIn((await services.znodes.read(path))?.data ?? null);
 }
 
-async function inputOf(live: LiveDefinition, name: string, noted: FirstInputs, signal: AbortSignal): Promise<Input> {
+async function inputOf(live: LiveStream, name: string, noted: FirstInputs, signal: AbortSignal): Promise<Input> {
   const { services, recipe, config } = live;
   const topic = services.topics.named(name);
   const bounds = boundsOf(topic);
@@ -187,7 +187,7 @@ interface StoredEvents {
 
 /** Events may be gone through retention, through that of a move's source, or with a topic that this one has replaced. */
 async function cutOf(
-  live: LiveDefinition,
+  live: LiveStream,
   { start: { topic, topicId, offsets }, skipped, isReplaced }: StoredEvents,
   signal: AbortSignal,
 ): Promise<Pick<InputFacts, 'isCut' | 'guessedWholeMs'>> {

@@ -1,5 +1,5 @@
 /**
- * Reads the inputs of a backfill in the order of time, and never beyond what the definition has handled. So it waits for no feeder.
+ * Reads the inputs of a backfill in the order of time, and never beyond what the stream has handled. So it waits for no feeder.
  *
  * It reads each stretch twice. The first pass only finds the earliest time that each partition has left from each offset on. With that,
  * the second one can give the sorter's events to the steps as soon as nothing earlier will come.
@@ -14,9 +14,9 @@ import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { MergeInput } from '../feeders/merge-input.ts';
 import type { MergedEvent } from '../feeders/taken-batch.ts';
-import type { LiveDefinition } from './live.ts';
+import type { LiveStream } from './live.ts';
 import type { Plan } from './plan.ts';
-import { Scratch } from './scratch.ts';
+import { BackfillStores } from './scratch.ts';
 import { byRank, type Rank, type RankedEvent, RankedRecord, Sorter } from './sorter.ts';
 
 /** Applying a batch is one piece of work, which the host waits for. */
@@ -33,13 +33,13 @@ interface Lane {
 }
 
 export class Reader {
-  readonly #live: LiveDefinition;
+  readonly #live: LiveStream;
   readonly #starts: readonly InputPosition[];
   readonly #reads: Plan['report']['reads'];
   readonly #closing = sharedAbort();
   readonly #signal: AbortSignal;
   readonly #inputs: readonly MergeInput[];
-  readonly #scratch: Scratch;
+  readonly #scratch: BackfillStores;
   readonly #sorter: Sorter;
   /** By topic. Empty if no dead letter was edited. */
   readonly #editors = new Map<string, (stored: StoredInput) => StoredInput>();
@@ -49,13 +49,13 @@ export class Reader {
   #read = 0;
   #given = 0;
 
-  constructor(live: LiveDefinition, { starts, report, corrections }: Plan, signal: AbortSignal) {
+  constructor(live: LiveStream, { starts, report, corrections }: Plan, signal: AbortSignal) {
     const { topics, seams } = live.services;
     this.#live = live;
     this.#reads = report.reads;
     this.#starts = this.#limits = starts;
     this.#signal = sharedSignal(signal, this.#closing.signal);
-    this.#scratch = new Scratch(live);
+    this.#scratch = new BackfillStores(live);
     this.#sorter = new Sorter(() => this.#scratch.openAnywhere());
     this.#inputs = live.recipe
       .inputs(() => seams.clock.now())

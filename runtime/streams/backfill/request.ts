@@ -1,7 +1,7 @@
 /** What a backfill begins with. */
 
 import type { BackfillOptions } from '../../../core/events/backfill/report.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import type { BackfillRecipe } from '../../../core/hooks/backfill-access.ts';
 import type { Operator } from '../../../core/hooks/operator.ts';
 import type { StepContext } from '../../../core/hooks/steps.ts';
@@ -27,9 +27,9 @@ export class Refusal extends RangeError {
 
 export type Recipe = BackfillRecipe<StepContext, Operator>;
 
-/** Undefined unless the pipeline is a definition. */
+/** Undefined unless the pipeline is a stream. */
 export function recipeIn({ checked }: RunningPipelines, pipeline: string): (() => Recipe) | undefined {
   const found = checked.pipelines.find(({ config }) => config.name === pipeline);
   const recipeOf = found?.operators[0]?.recipe.backfill;
-  return found && recipeOf && (() => recipeOf(isMergedDefinition(found.config)));
+  return found && recipeOf && (() => recipeOf(isMergedStream(found.config)));
 }

@@ -1,17 +1,17 @@
-/** The stores of a backfill, which nothing opens again. They are on disk wherever the definition's own state is. */
+/** The stores of a backfill, which nothing opens again. They are on disk wherever the stream's own state is. */
 
 import { memoryStore, type OrderedStore } from '../../../core/events/store/ordered-store.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
-import type { LiveDefinition } from './live.ts';
+import type { LiveStream } from './live.ts';
 
 /** The shadow's stores have the numbers below. */
 const OF_SORTER = 999_999;
 
-export class Scratch {
-  readonly #live: LiveDefinition;
+export class BackfillStores {
+  readonly #live: LiveStream;
   readonly #opened: { readonly store: OrderedStore; readonly remove: () => Promise<void> }[] = [];
 
-  constructor(live: LiveDefinition) {
+  constructor(live: LiveStream) {
     this.#live = live;
   }
 

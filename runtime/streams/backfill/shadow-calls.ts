@@ -1,4 +1,4 @@
-/** Makes a backfill's calls of `mapAsync`, in the slots that the definition's own calls leave free (E757). */
+/** Makes a backfill's calls of `mapAsync`, in the slots that the stream's own calls leave free (E757). */
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { Prepared, StepCalls } from '../../../core/hooks/step-calls.ts';
@@ -7,7 +7,7 @@ import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { CallReports } from '../calls/call-reports.ts';
 import type { CallOptions } from '../calls/call-slots.ts';
 import { type CallingEvent, EventCalls } from '../calls/event-calls.ts';
-import type { LiveDefinition } from './live.ts';
+import type { LiveStream } from './live.ts';
 
 export class ShadowCalls {
   readonly #events: EventCalls;
@@ -19,10 +19,7 @@ export class ShadowCalls {
     this.#events = new EventCalls(steps, options, () => this.#wake());
   }
 
-  static async open(
-    { name: pipeline, config, services, runner }: LiveDefinition,
-    steps: StepCalls,
-  ): Promise<ShadowCalls> {
+  static async open({ name: pipeline, config, services, runner }: LiveStream, steps: StepCalls): Promise<ShadowCalls> {
     const { hooks, seams, aroundCall } = services;
     const reports = await CallReports.open({ pipeline, hooks, seams, remoteContexts: undefined });
     const calls = new ShadowCalls(steps, { pipeline, handling: config.handling, seams, aroundCall, reports });

@@ -1,6 +1,6 @@
 /**
- * The steps of a branch once more, with tables of their own. They run like the definition's (`LocalSite`), but a batch counts as
- * committed at once, and of its outputs only the kept values stay. Their clocks run as they do live, but never pass the definition's.
+ * The steps of a branch once more, with tables of their own. They run like the stream's (`LocalSite`), but a batch counts as
+ * committed at once, and of its outputs only the kept values stay. Their clocks run as they do live, but never pass the stream's.
  */
 
 import { NewValues } from '../../../core/events/backfill/new-values.ts';
@@ -38,16 +38,16 @@ import { WaitingResults } from '../operators/waiting-results.ts';
 import { PartitionCopy } from '../tables/partition-copy.ts';
 import { tableMemory } from '../tables/table-memory.ts';
 import { Uncounted } from './counted-letters.ts';
-import type { Cut, LiveDefinition } from './live.ts';
+import type { Cut, LiveStream } from './live.ts';
 import type { Plan } from './plan.ts';
-import { Scratch } from './scratch.ts';
+import { BackfillStores } from './scratch.ts';
 import { ShadowCalls } from './shadow-calls.ts';
 
 /** No transaction has to hold a batch, but its end is one piece of work, which the host and live events wait for. */
 const CHANGES_MAX = 250;
 /** No topic refuses a smaller entry. */
 const LARGE_BYTES = 64 << 10;
-/** The definition has said at its start what there is to say of these steps. */
+/** The stream has said at its start what there is to say of these steps. */
 const SILENT = { info() {}, warn() {} };
 
 interface ShadowOptions {
@@ -68,13 +68,13 @@ export class Shadow {
   onChanged: ((partition: number, name: string) => void) | null = null;
   /** By partition. */
   readonly states = new Map<number, PartitionState>();
-  readonly #live: LiveDefinition;
+  readonly #live: LiveStream;
   readonly #options: ShadowOptions;
   readonly #parts: StepParts;
   readonly #site: LocalSite;
   readonly #steps: ShadowSteps<Operator>;
   readonly #edits: Plan['edits'];
-  readonly #scratch: Scratch;
+  readonly #scratch: BackfillStores;
   /** By partition: the names of the entries that have been large. */
   readonly #large = new Map<number, Set<string>>();
   readonly #copies: PartitionCopy[] = [];
@@ -82,7 +82,7 @@ export class Shadow {
   #values: NewValues | null = null;
   #calls: ShadowCalls | null = null;
 
-  constructor(live: LiveDefinition, { branch, cutoff, edits, corrections }: Plan, options: ShadowOptions) {
+  constructor(live: LiveStream, { branch, cutoff, edits, corrections }: Plan, options: ShadowOptions) {
     const { config, services } = live;
     const round = services.rounds.of(config.storedName);
     const { isErasedKey } = new CurrentCorrections(corrections, config.storedName).context();
@@ -95,7 +95,7 @@ export class Shadow {
       followNotices: () => () => {},
     });
     this.#edits = edits;
-    this.#scratch = new Scratch(live);
+    this.#scratch = new BackfillStores(live);
     this.#live = live;
     this.#options = options;
     this.#parts = partsOf(live, this.#steps, round);
@@ -201,7 +201,7 @@ export class Shadow {
     return schemaFault === undefined ? delivery : { ...delivery, schemaFault };
   }
 
-  /** Call it before the events up to this cut. They move the clocks as far as the definition's have come. */
+  /** Call it before the events up to this cut. They move the clocks as far as the stream's have come. */
   follow({ watermarks }: Pick<Cut, 'watermarks'>): void {
     const { outOfOrderMs } = this.#live.recipe;
     for (const [partition, state] of this.states)
@@ -232,7 +232,7 @@ export class Shadow {
     }
   }
 
-  /** Takes turns with the definition and the host, and spills to disk. */
+  /** Takes turns with the stream and the host, and spills to disk. */
   async #makeRoom(): Promise<void> {
     const { clock } = this.#live.services.seams;
     if (isTurnOver(clock)) await takeTurn(clock);
@@ -326,7 +326,7 @@ function* runsByPartition(events: readonly MergedEvent[]): Iterable<readonly Mer
 }
 
 function partsOf(
-  { config, services: { seams } }: LiveDefinition,
+  { config, services: { seams } }: LiveStream,
   { operator, before = [] }: ShadowSteps<Operator>,
   round: string | undefined,
 ): StepParts {

@@ -14,7 +14,7 @@ import { tablesIn } from '../../../core/events/backfill/branch.ts';
 import { harmlessChange, type Share } from '../../../core/events/backfill/harmless.ts';
 import type { Difference } from '../../../core/events/backfill/new-values.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../core/events/operators/state-table.ts';
 import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import { roundAfter } from '../../../core/events/reprocess/round.ts';
@@ -23,7 +23,7 @@ import { placeOfKey } from '../../../core/events/state/kept-values.ts';
 import type { StepMove, WantedSwitch } from '../../../core/hooks/backfill-access.ts';
 import { roomCheckOf } from '../../pipelines/event-path/commit/key-records.ts';
 import { checkRows } from './compacted-rows.ts';
-import type { Cut, LiveDefinition } from './live.ts';
+import type { Cut, LiveStream } from './live.ts';
 import type { Plan } from './plan.ts';
 import type { Shadow } from './shadow.ts';
 import { BYTES_MAX, ownEntriesOf, requireCommit, TableEdits } from './table-edits.ts';
@@ -63,7 +63,7 @@ export class Switch {
   switched: { readonly cut: Cut; readonly cutMs: number } | null = null;
   hasValues = false;
   isFinished = false;
-  readonly #live: LiveDefinition;
+  readonly #live: LiveStream;
   readonly #plan: Plan;
   readonly #shadow: Shadow;
   readonly #command: Command | null;
@@ -75,7 +75,7 @@ export class Switch {
   #partitions: readonly Partition[] = [];
   #cut: Cut | null = null;
 
-  constructor(live: LiveDefinition, { plan, shadow, command }: SwitchParts) {
+  constructor(live: LiveStream, { plan, shadow, command }: SwitchParts) {
     this.#command = command;
     this.#live = live;
     this.#plan = plan;
@@ -83,7 +83,7 @@ export class Switch {
     this.#edits = new TableEdits(live);
   }
 
-  /** Call it while the definition stands still. Until `hasValues`, the backfill has to be at that cut too. */
+  /** Call it while the stream stands still. Until `hasValues`, the backfill has to be at that cut too. */
   async write(cut: Cut, forMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#live.services.seams;
     const [endMs, hadValues] = [clock.elapsedMs() + forMs, this.hasValues];
@@ -119,7 +119,7 @@ export class Switch {
     for (const { state, moves } of partitions)
       for (const range of moves.flatMap(({ others }) => others)) yield* this.#edits.drop(state, range);
     const finished = (state: PartitionState) => withoutNotes(this.#listOf(state), this.#plan.branch);
-    await this.#edits.putInAll(this.#now.states, (state) => [[DEFINITION_ENTRY, finished(state)]]);
+    await this.#edits.putInAll(this.#now.states, (state) => [[STEP_LIST_ENTRY, finished(state)]]);
   }
 
   /** A store of keys that is only in memory has a limit. */
@@ -139,7 +139,7 @@ export class Switch {
     this.hasBegun = true;
     this.#found = this.#now.lists;
     if (this.#command !== null)
-      await this.#edits.putInAll(this.#now.states, (state) => [[DEFINITION_ENTRY, this.#switchOf(state).lists.begun]]);
+      await this.#edits.putInAll(this.#now.states, (state) => [[STEP_LIST_ENTRY, this.#switchOf(state).lists.begun]]);
   }
 
   /** After a failure before the generation has changed. Call it while the stream stands still. */
@@ -150,7 +150,7 @@ export class Switch {
         if (!isAdded) for await (const _ of this.#edits.drop(state, own));
     await this.#edits.putInAll(cut.states, (state) => {
       const { switching = [], switchOptions } = this.#found.get(state.partition) ?? {};
-      return [[DEFINITION_ENTRY, { ...this.#listOf(state), switching, ...(switchOptions && { switchOptions }) }]];
+      return [[STEP_LIST_ENTRY, { ...this.#listOf(state), switching, ...(switchOptions && { switchOptions }) }]];
     });
   }
 
@@ -204,7 +204,7 @@ export class Switch {
     const cut = this.#now;
     await this.#edits.putInAll(cut.states, (state) => {
       const table = this.#shadow.states.get(state.partition)?.tables[0] as StateTable;
-      return [[DEFINITION_ENTRY, this.#switchOf(state).lists.switched], ...ownEntriesOf(cut, state.partition, table)];
+      return [[STEP_LIST_ENTRY, this.#switchOf(state).lists.switched], ...ownEntriesOf(cut, state.partition, table)];
     });
     [this.#shadow.onChanged, this.#partitions] = [null, []];
     this.switched = { cut, cutMs: this.#live.services.seams.clock.now() };

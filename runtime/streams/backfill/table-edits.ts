@@ -1,4 +1,4 @@
-/** Commits a backfill's changes to the tables of its definition. Use it only while the definition stands still. */
+/** Commits a backfill's changes to the tables of its stream. Use it only while the stream stands still. */
 
 import { joinedRecords, READ_ENTRY, type ReadRecord } from '../../../core/events/backfill/read-record.ts';
 import { CLOCK_ENTRY } from '../../../core/events/operators/event-clock.ts';
@@ -8,7 +8,7 @@ import type { NameRange, TableEdit } from '../../../core/events/operators/table-
 import { raceAbort } from '../../kit/race-abort.ts';
 import { takeTurn } from '../../kit/take-turn.ts';
 import { tableMemory } from '../tables/table-memory.ts';
-import type { Cut, LiveDefinition } from './live.ts';
+import type { Cut, LiveStream } from './live.ts';
 
 const RECORDS_MAX = 2000;
 /** Of one commit. */
@@ -19,9 +19,9 @@ export type Puts = NonNullable<TableEdit['puts']>;
 export class TableEdits {
   /** Of one commit. */
   readonly recordsMax: number;
-  readonly #live: LiveDefinition;
+  readonly #live: LiveStream;
 
-  constructor(live: LiveDefinition) {
+  constructor(live: LiveStream) {
     this.#live = live;
     this.recordsMax = Math.min(RECORDS_MAX, live.sink.intake.store.topic.batchMax);
   }
@@ -55,13 +55,13 @@ export class TableEdits {
   }
 }
 
-/** The definition's own entries that change with the generation of its steps. @param table  the backfill's */
+/** The stream's own entries that change with the generation of its steps. @param table  the backfill's */
 export function ownEntriesOf({ watermarks, records }: Cut, partition: number, table: StateTable): Puts {
   const [own, read] = [records.get(partition), table.peek(READ_ENTRY) as ReadRecord | undefined];
   return [
-    // A definition has no clock before its first step with state. Its time would otherwise wait for the next event.
+    // A stream has no clock before its first step with state. Its time would otherwise wait for the next event.
     ...(watermarks.has(partition) ? [] : [[CLOCK_ENTRY, table.peek(CLOCK_ENTRY)] as const]),
-    // The new state may also have events that the definition has skipped, or has never read.
+    // The new state may also have events that the stream has skipped, or has never read.
     ...(own === undefined || read === undefined ? [] : [[READ_ENTRY, joinedRecords(own, read)] as const]),
   ];
 }

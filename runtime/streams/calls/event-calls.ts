@@ -1,4 +1,4 @@
-/** Takes events through the calls of a definition, on the thread of its steps. It knows no scheduler, and no order among the events. */
+/** Takes events through the calls of a stream, on the thread of its steps. It knows no scheduler, and no order among the events. */
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';

@@ -1,5 +1,5 @@
 /**
- * One run of a merge, for the generator `merge` or for a definition: does the reading and waiting that merge-order.ts asks for.
+ * One run of a merge, for the generator `merge` or for a stream: does the reading and waiting that merge-order.ts asks for.
  *
  * Each batch has the offsets after it as its checkpoint, and both are one transaction. So each event comes once.
  * While a batch is stored, the partitions are read for the next one. merge-pace.ts says how large that is.
@@ -68,7 +68,7 @@ export interface MergeHost {
   readMoved(): Promise<MovedInputs>;
   /** Tells whether a running erase is about to remove an event from its topic. Null if none runs. */
   erased(): ((event: MergedEvent) => boolean) | null;
-  /** During a pause, while an erase deletes state, and while a definition's steps have enough to do. */
+  /** During a pause, while an erase deletes state, and while a stream's steps have enough to do. */
   isSuspended(): boolean;
   /** Null: it waits no longer. */
   onWait(cause: string | null): void;

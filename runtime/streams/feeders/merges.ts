@@ -9,7 +9,7 @@ import {
   type SeenOutput,
 } from '../../../core/events/groups/merge-position.ts';
 import { flowOf, inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import type { PoolFeeder } from '../../../core/events/plan/upstream.ts';
 import { judgeFeeder, judgeSource, PASSED, type Verdict } from '../../../core/events/time/feeder-verdict.ts';
 import type { InputLag } from '../../../core/events/time/input-lags.ts';
@@ -66,7 +66,7 @@ interface RunOptions {
   readonly seams: Seams;
   readonly topic: Topic;
   readonly eventsMax: number;
-  /** For a definition. Its merge rests while this is full. */
+  /** For a stream. Its merge rests while this is full. */
   readonly taker?: { readonly isFull: boolean; onRoom: () => void };
 }
 
@@ -121,7 +121,7 @@ export class Merges {
     const ended = new AbortController();
     const waits: MergeWaits = { isWaiting: false, byInput: new Map() };
     const run: MergeRun = new MergeRun(request, {
-      group: isMergedDefinition(config) ? config.storedName : null,
+      group: isMergedStream(config) ? config.storedName : null,
       topics: this.#host.services.topics,
       seams,
       pace: new MergePace(Math.min(USUAL_EVENTS, topic.batchMax, eventsMax), eventsMax),
@@ -168,7 +168,7 @@ export class Merges {
   }
 
   /**
-   * For a drain of a definition, which also covers the events that only its busy steps have kept in the inputs. Call it before the drain
+   * For a drain of a stream, which also covers the events that only its busy steps have kept in the inputs. Call it before the drain
    * changes the pipeline's state.
    * @returns null if there are none. It never rejects
    */

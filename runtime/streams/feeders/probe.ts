@@ -46,7 +46,7 @@ export class Probe {
     return extents.length > 0 ? extents : await this.#groupExtents(pipeline);
   }
 
-  /** It takes the latest, because only the process that reads a definition's inputs knows where those end. */
+  /** It takes the latest, because only the process that reads a stream's inputs knows where those end. */
   async #askForExtents({ name }: PoolFeeder['pipeline'], topics: readonly string[]): Promise<Extents | null> {
     const reports = await this.#askOthers({ pipeline: name, ends: [], topics });
     const endOf = ({ extents }: FeederReport): number => extents[0]?.ends[0] ?? 0;

@@ -2,7 +2,7 @@
 
 import { type Growth, movesOutOf } from '../../../core/events/operators/growth-plan.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../core/events/operators/state-table.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
@@ -51,10 +51,10 @@ export async function moveState(parts: GrowthParts, growth: Growth, assignment: 
   return count;
 }
 
-/** Only a definition that merges has its tables joined. Until its list of steps says so, it is held. */
+/** Only a stream that merges has its tables joined. Until its list of steps says so, it is held. */
 function noteMerged(table: StateTable): void {
-  const list = table.get(DEFINITION_ENTRY);
-  if (list !== undefined) table.put(DEFINITION_ENTRY, { ...propertiesOf(list), isMerged: true });
+  const list = table.get(STEP_LIST_ENTRY);
+  if (list !== undefined) table.put(STEP_LIST_ENTRY, { ...propertiesOf(list), isMerged: true });
 }
 
 function* stepsOf(parts: GrowthParts, all: readonly PartitionState[], growth: Growth) {

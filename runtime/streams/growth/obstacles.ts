@@ -13,14 +13,14 @@ import {
 } from '../../../core/events/operators/growth-plan.ts';
 import { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import {
-  DEFINITION_ENTRY,
   type LoggedChange,
   loggedNames,
   readStateEvent,
+  STEP_LIST_ENTRY,
 } from '../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../core/events/plan/config-shape.ts';
 import { meetingIn } from '../../../core/events/plan/meeting-keys.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import { movesHome } from '../../../core/events/state/stray-records.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { needsMerge } from '../../pipelines/base/config/merged-operators.ts';
@@ -36,7 +36,7 @@ const KEY_EARLIER = `Set that key before the events reach the topic. ${UNTIL_CLO
 export function placedOperatorsOf(parts: GrowthParts): readonly PlacedOperator[] {
   const names = loggedNames(parts.links);
   // Once the partitions are merged, only their tables are left to join. The catalog has checked that they can be.
-  const isMerged = isMergedDefinition(parts.config);
+  const isMerged = isMergedStream(parts.config);
   return parts.links.flatMap(({ operator, isStateless }, at) => {
     if (isStateless === true) return [];
     const obstacle = isMerged ? null : obstacleAt(parts, at);
@@ -70,7 +70,7 @@ export async function refusalOf(
   leftBehindBy: readonly number[],
 ): Promise<string | null> {
   const { config } = parts;
-  const meeting = isMergedDefinition(config) ? null : meetingIn(config.operators);
+  const meeting = isMergedStream(config) ? null : meetingIn(config.operators);
   if (meeting?.by === null)
     return `its operator ${config.operators[meeting.at]?.use} needs the events of all partitions. Give its generator a pipeline of its own, deploy that, and repeat the growth`;
   const operators = growth.from === 1 ? await withTrial(parts) : placedOperatorsOf(parts);
@@ -98,7 +98,7 @@ export function hasClock({ links }: GrowthParts): boolean {
 }
 
 export async function hasEntries(parts: GrowthParts): Promise<boolean> {
-  const live = new LiveEntries(placedOperatorsOf(parts), (_, { key }) => key !== DEFINITION_ENTRY);
+  const live = new LiveEntries(placedOperatorsOf(parts), (_, { key }) => key !== STEP_LIST_ENTRY);
   await readChanges(parts, live);
   return live.all.length > 0;
 }

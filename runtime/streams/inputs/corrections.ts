@@ -14,7 +14,7 @@ import type { KeySelection } from '../../../core/events/envelope/key-selection.t
 import { erasedKeyCheckOf, type IsErasedKey, type StreamErase } from '../../../core/events/erase/erased-keys.ts';
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import { type EventEdit, EventEdits, editOf } from '../../../core/events/results/event-edits.ts';
 import type { StepContext } from '../../../core/hooks/steps.ts';
 import { erasedKeyHash } from '../../events/shared/erased-key-hash.ts';
@@ -107,7 +107,7 @@ export class Corrections {
 
   async #inputs() {
     const { topics, closing } = this.#services;
-    const names = isMergedDefinition(this.#config) ? inputsOf(this.#config) : [this.#config.topic];
+    const names = isMergedStream(this.#config) ? inputsOf(this.#config) : [this.#config.topic];
     const [ends, starts] = [[] as InputPosition[], new Map<string, readonly number[]>()];
     for (const topic of names) {
       const { bounds, rewind } = topics.get(topic)?.propagator ?? {};

@@ -1,4 +1,4 @@
-/** Warns of events that a broker's retention will remove before a definition has read them. The event log keeps such events instead. */
+/** Warns of events that a broker's retention will remove before a stream has read them. The event log keeps such events instead. */
 
 import { mergedOffsets } from '../../../core/events/groups/merge-position.ts';
 import type { NoticeSource, Remark } from '../../../core/events/notices/remarks.ts';
@@ -35,7 +35,7 @@ export class ExpiringInputs implements NoticeSource {
   async measure(): Promise<void> {
     const { inputs, clock } = this.#watched;
     if (this.#found.size === 0 && clock.elapsedMs() - this.#askedMs < ASK_EVERY_MS) return;
-    // A definition that keeps up has nothing old, and should cost the broker nothing.
+    // A stream that keeps up has nothing old, and should cost the broker nothing.
     if (this.#found.size === 0 && !this.#watched.mayLag()) return;
     this.#askedMs = clock.elapsedMs();
     await Promise.allSettled(inputs.map((topic) => this.#look(topic)));

@@ -1,4 +1,4 @@
-/** Runs the merge of a definition, and hands its batches to the steps. It takes the place of a generator, and yields nothing. */
+/** Runs the merge of a stream, and hands its batches to the steps. It takes the place of a generator, and yields nothing. */
 
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
@@ -20,7 +20,7 @@ import { type FoundPosition, hasPosition, readCheckpointOf } from './stored-posi
 
 /** A start does not wait longer for the brokers, or for the read of a large state. */
 const START_WAITS_MS = 2000;
-/** How often a held definition looks whether a seek has given it a position. */
+/** How often a held stream looks whether a seek has given it a position. */
 const LOOK_MS = 500;
 
 interface Feed {
@@ -64,7 +64,7 @@ export async function* feedSteps(feed: Feed, services: FeedServices): Generator 
   }
 }
 
-/** Empty if the ensemble has a position. It waits while the definition is held. */
+/** Empty if the ensemble has a position. It waits while the stream is held. */
 async function firstPosition(
   feed: Feed,
   reader: InputReader,
@@ -91,7 +91,7 @@ async function firstPosition(
   return merged;
 }
 
-/** Holds the definition until a seek stores a position. A reprocess ends this generator. */
+/** Holds the stream until a seek stores a position. A reprocess ends this generator. */
 async function untilPlaced(
   { config, topic, request: { signal } }: Feed,
   reader: InputReader,

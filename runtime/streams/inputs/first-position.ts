@@ -1,11 +1,11 @@
 /**
- * Asks the brokers where a definition continues if its ensemble has no position: after a move, or on a new ensemble.
+ * Asks the brokers where a stream continues if its ensemble has no position: after a move, or on a new ensemble.
  * core/events/groups/first-position.ts decides what their offsets are worth.
  */
 
 import { inputsInDoubt, type Trace, takesListedOffsets } from '../../../core/events/groups/first-position.ts';
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
-import { DEFINITION_ENTRY, readStateEvent } from '../../../core/events/operators/state-log.ts';
+import { readStateEvent, STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { STEPS_OPERATOR } from '../../../core/events/plan/outline.ts';
 import { removalFor } from '../../../core/events/reprocess/discarded-records.ts';
 import { groupPath } from '../../../core/events/topics/names.ts';
@@ -93,7 +93,7 @@ async function traceIn({ state, seams }: PositionPlace, signal: AbortSignal): Pr
     for (const event of events) {
       hasRecords ||= removalFor(event.partitionkey ?? '') !== null;
       const { partition, operator, key, value } = readStateEvent(event) ?? {};
-      if (partition === 0 && operator === STEPS_OPERATOR && key === DEFINITION_ENTRY)
+      if (partition === 0 && operator === STEPS_OPERATOR && key === STEP_LIST_ENTRY)
         isMerged = propertiesOf(value).isMerged === true;
     }
     await takeTurn(seams.clock);

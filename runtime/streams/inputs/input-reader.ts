@@ -1,5 +1,5 @@
 /**
- * A definition's inputs as one partition. Its merge puts their events in order, and hands them over here. Its steps pull them, and commit
+ * A stream's inputs as one partition. Its merge puts their events in order, and hands them over here. Its steps pull them, and commit
  * the position in the inputs with their own changes. So nothing is stored in between.
  *
  *     inputs ─▶ merge ─ add ─▶ reading ─ pull ─▶ steps ─ progress ─▶ one commit
@@ -165,7 +165,7 @@ function spansOf(deliveries: readonly Delivery[]): readonly NumberSpan[] {
 
 export interface ReaderOptions {
   readonly place: PositionPlace;
-  /** Whether another process may run the definition instead. */
+  /** Whether another process may run the stream instead. */
   readonly isShared: boolean;
   readonly ends: OrderedInputs['ends'];
   readonly onMoved: () => void;

@@ -1,5 +1,5 @@
 /**
- * Stands where a definition with a merge has its topic, and stores nothing. Its one reader is that definition (input-reader.ts).
+ * Stands where a stream with a merge has its topic, and stores nothing. Its one reader is that stream (input-reader.ts).
  *
  * The hold, `catchUp` and a reprocess ask a pipeline's topic where it ends. Here that is after the last event that the merge has put in
  * order. A process that does not run the merge knows only how many are settled.

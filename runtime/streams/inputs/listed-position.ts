@@ -1,4 +1,4 @@
-/** What the member of a definition's group at a broker copies there: the position that the ensemble has (E675). */
+/** What the member of a stream's group at a broker copies there: the position that the ensemble has (E675). */
 
 import type { MergePosition } from '../../../core/events/groups/merge-position.ts';
 import type { ListedMember, ListedReader, TopicAddress } from '../../../core/hooks/listed-group.ts';

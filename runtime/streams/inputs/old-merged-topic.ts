@@ -1,6 +1,6 @@
 /**
- * Release 0.1.2 stored a copy of a merging definition's inputs in the topic `<name>.merged`, and the steps read that. Up to 0.1.4, a
- * definition still did so if something needed the copy.
+ * Release 0.1.2 stored a copy of a merging stream's inputs in the topic `<name>.merged`, and the steps read that. Up to 0.1.4, a
+ * stream still did so if something needed the copy.
  *
  * What the steps have left there is read before the inputs, and then the topic is deleted. Until then, the checkpoint lists it like an
  * input, so each of its events counts once through a crash.

@@ -1,5 +1,5 @@
 /**
- * Events of a definition's inputs, in the order of its merge. They stay undecoded until their batch runs. A range has no object for each
+ * Events of a stream's inputs, in the order of its merge. They stay undecoded until their batch runs. A range has no object for each
  * event, because those would outlast several collections while they wait for their commit.
  */
 

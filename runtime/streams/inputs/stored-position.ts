@@ -1,5 +1,5 @@
 /**
- * Stores how far a definition has settled its inputs, in the commit of its steps (E611).
+ * Stores how far a stream has settled its inputs, in the commit of its steps (E611).
  *
  *     claim ─▶ a commit to the state topic alone has the position as a note ─▶ within 250 ms, the checkpoint's znode has it too
  *           └▶ any other commit writes that znode itself

@@ -25,7 +25,7 @@ export interface BatchOutput {
   readonly states: Map<number, PartitionState>;
   /** In all of those states. */
   changedKeys: number;
-  /** The memory that a definition's outputs take. Each has its own copy of its value, such as a total. */
+  /** The memory that a stream's outputs take. Each has its own copy of its value, such as a total. */
   bytes: number;
   readonly emitted: EmittedEvent[];
   /** Null until a step keeps a value. */

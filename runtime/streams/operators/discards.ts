@@ -29,7 +29,7 @@ export class Discards {
   #rate = new DiscardRate();
   /** Null until an event is late, or an input lags. */
   #late: LateEvents | null = null;
-  /** By the operator's position. All steps of a definition are one operator, so this has the step that has discarded last. */
+  /** By the operator's position. All steps of a stream are one operator, so this has the step that has discarded last. */
   readonly #discarders: string[] = [];
   /** The same: what that step has advised. */
   readonly #advice: (string | undefined)[] = [];

@@ -19,9 +19,9 @@ const GROWTH_BYTES_MAX = 16 << 20;
 const OUTPUT_BYTES_MAX = 32 << 20;
 
 interface GatheringOptions {
-  /** Only a definition's commits do, and not if `inFlightMax` is set. */
+  /** Only a stream's commits do, and not if `inFlightMax` is set. */
   readonly grows: boolean;
-  /** Whether the definition has a `mapAsync`. */
+  /** Whether the stream has a `mapAsync`. */
   readonly hasCalls?: boolean;
   /** Whether an earlier process may have left events uncommitted. */
   readonly hasLeftovers: () => boolean;

@@ -14,7 +14,7 @@ import type { PartitionState } from '../../../core/events/operators/partition-st
 import { setLimits } from '../../../core/events/operators/time-limits.ts';
 import { CATALOG_PATH } from '../../../core/events/plan/catalog.ts';
 import { fieldOf, inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import { mayHaveEvents, type RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
 import { timeOfRound } from '../../../core/events/reprocess/round.ts';
 import type { Seams } from '../../events/shared/seams.ts';
@@ -76,11 +76,11 @@ export class InputGaps {
     // In this order, because another process writes its note before it enters the stream in the catalog.
     const hasRun = (await read(`${CATALOG_PATH}/${config.storedName}`)) !== null;
     const stored = jsonIn((await read(path))?.data ?? null) as Starts | null | undefined;
-    const topics = isMergedDefinition(config) ? inputsOf(config) : [config.topic];
+    const topics = isMergedStream(config) ? inputsOf(config) : [config.topic];
     const isKnown = stored == null ? hasRun : stored.round < round;
     const noted = stored == null || isKnown ? { round, topics: [], gaps: [] } : stored;
     const added = topics.filter((topic) => !noted.topics.includes(topic));
-    const isTold = isKnown || (!isMergedDefinition(config) && fieldOf(config.propagator.options, 'from') === 'end');
+    const isTold = isKnown || (!isMergedStream(config) && fieldOf(config.propagator.options, 'from') === 'end');
     const found = isTold ? [] : (await Promise.all(added.map((topic) => this.#gapsBefore(topic)))).flat();
     const next: Starts = { ...noted, topics: [...noted.topics, ...added], gaps: [...noted.gaps, ...found] };
     if (added.length > 0) await updateJson({ znodes, path, time, signal }, () => next);
@@ -108,7 +108,7 @@ export class InputGaps {
 
   /** What the steps of this partition have missed, as of the last `update`. */
   of(partition: number): readonly MissedEvents[] {
-    const isMerged = isMergedDefinition(this.#parts.config);
+    const isMerged = isMergedStream(this.#parts.config);
     return [...this.#atStart, ...this.#met].flatMap(({ partition: own, ...missed }) =>
       isMerged || own === partition ? missed : [],
     );

@@ -33,7 +33,7 @@ export interface RunnerParts extends StepParts {
   readonly gathering: Gathering;
   /** Null without `mapAsync`. */
   readonly calls: CallsAhead | null;
-  /** Null unless it runs a definition. */
+  /** Null unless it runs a stream. */
   readonly reports: StepReports | null;
   readonly states: OperatorStates;
   /** Null unless it is a stream with a table. */
@@ -52,10 +52,10 @@ export interface RunnerParts extends StepParts {
 export type SiteParts = StepParts &
   Pick<RunnerParts, 'refused' | 'states' | 'clocks' | 'replayClock' | 'calls' | 'newRoomCheck'>;
 
-/** Moves a definition's steps to worker threads. See streams/threads. One that cannot move has only a site. */
+/** Moves a stream's steps to worker threads. See streams/threads. One that cannot move has only a site. */
 export interface StepThreads {
   readonly host?: TableHost;
-  /** The definition as this thread sees it. */
+  /** The stream as this thread sees it. */
   standIn?(operator: Operator): Operator;
   siteOf(parts: SiteParts): StepSite;
   /** Call it after `siteOf`. Never rejects. @returns what to create the runner with instead, if its threads would give other results */

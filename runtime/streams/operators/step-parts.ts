@@ -32,7 +32,7 @@ export interface StepParts {
   readonly replayClock: Pick<ReplayClock, 'beforeEvent' | 'beforeRecord'> | null;
   /** A worker thread notes each event, in case that ends it. See `suspectOf`. */
   readonly onEvent?: (suspect: number) => void;
-  /** Only for a definition that could move to worker threads. */
+  /** Only for a stream that could move to worker threads. */
   readonly busy?: BusyThread | undefined;
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;

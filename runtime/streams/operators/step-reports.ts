@@ -1,5 +1,5 @@
 /**
- * Tells the hooks of each event or result that has failed for good in a definition's steps (E705). A batch may run again, so a report
+ * Tells the hooks of each event or result that has failed for good in a stream's steps (E705). A batch may run again, so a report
  * waits until its failure is committed or parked. Steps that succeed make no attempts, so no metric counts those that fail.
  */
 

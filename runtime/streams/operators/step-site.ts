@@ -58,9 +58,9 @@ export interface StepSite {
   tick(state: PartitionState, tick: Tick, output: BatchOutput): Promise<TickResult>;
   /** Deletes some entries of the keys. @returns false if it has no more @throws with the state as it was */
   erase(state: PartitionState, keys: KeySelection): Promise<boolean>;
-  /** For a definition's table. See `applyEdit`. @throws with a part of it applied */
+  /** For a stream's table. See `applyEdit`. @throws with a part of it applied */
   edit(state: PartitionState, edit: TableEdit): Promise<string | null>;
-  /** For a definition's table, while nothing else runs. */
+  /** For a stream's table, while nothing else runs. */
   entries(state: PartitionState, page: NamePage): Promise<TableEntries>;
   /** These two are as in `Operator`. */
   inspect(place: TablePlace, key: string, max: number): Promise<readonly InspectedItem[]>;

@@ -16,7 +16,7 @@ export interface StreamFacts {
   /** Why its merge waits, and why its silence does not count. Null if that is not so. */
   readonly mergeWait: string | null;
   readonly idleWait: string | null;
-  /** The values of a definition's `keep`, which are in the store of keys. */
+  /** The values of a stream's `keep`, which are in the store of keys. */
   keptBy(step: string): StateSize;
 }
 

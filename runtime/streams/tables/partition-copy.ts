@@ -54,7 +54,7 @@ interface Saved {
   readonly position: CopyPosition | null;
   /** The entries of each operator with state. */
   readonly sizes: readonly (readonly [operator: string, size: number])[];
-  /** In a definition: the entries of each step, by their prefix. */
+  /** In a stream: the entries of each step, by their prefix. */
   readonly parts?: Readonly<Record<string, number>> | undefined;
 }
 

@@ -108,7 +108,7 @@ export class Checkpoints {
       return this.#idPrefix + last;
     };
     const { store, tables } = this.#options;
-    // Only a definition has raised the format, so only its entries may be short.
+    // Only a stream has raised the format, so only its entries may be short.
     return { topic: store.topic.name, build: (stamp) => joined.records(tables.hasParts ? null : stamp, nextId) };
   }
 

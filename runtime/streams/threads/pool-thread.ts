@@ -1,5 +1,5 @@
 /**
- * One worker thread, from its start to its end. Each definition on it has a session, with a port of its own.
+ * One worker thread, from its start to its end. Each stream on it has a session, with a port of its own.
  *
  * Sessions learn of the end only once the thread has exited. Its stores are free by then, so the next thread can open them.
  */

@@ -1,7 +1,7 @@
 /**
- * The threads that an app's definitions share. There are as many as the largest `threads` asks for, and each starts with its first use.
+ * The threads that an app's streams share. There are as many as the largest `threads` asks for, and each starts with its first use.
  *
- * A thread imports a module only once. So after a reload, an edited definition gets a new pool, and the old one ends with its last user.
+ * A thread imports a module only once. So after a reload, an edited stream gets a new pool, and the old one ends with its last user.
  */
 
 import type { PluginSource } from '../../pipelines/base/plugins/plugin-code.ts';
@@ -16,7 +16,7 @@ export class Pool {
   /** The code that its threads run, by URL. */
   readonly #files = new Map<string, Uint8Array>();
   readonly #threads = new Map<number, PoolThread>();
-  /** The threads of each definition. */
+  /** The threads of each stream. */
   readonly #seats = new Set<readonly number[]>();
   #size = 0;
 
@@ -36,7 +36,7 @@ export class Pool {
     this.#siblings = siblings;
   }
 
-  /** A thread holds the code that its first definition brings (`holdCode`), so each brings that of all. */
+  /** A thread holds the code that its first stream brings (`holdCode`), so each brings that of all. */
   withAllCode(source: PluginSource): PluginSource {
     return source.code === undefined ? source : { ...source, code: { ...source.code, files: this.#files } };
   }
@@ -56,7 +56,7 @@ export class Pool {
     return { numbers, release };
   }
 
-  /** It gets no further definitions. */
+  /** It gets no further streams. */
   retire(): void {
     this.#siblings.delete(this);
   }

@@ -1,4 +1,4 @@
-/** What the app's thread and a worker thread say to each other about one definition. All of it is plain data. */
+/** What the app's thread and a worker thread say to each other about one stream. All of it is plain data. */
 
 import type { MessagePort } from 'node:worker_threads';
 import type { SelectedKeys } from '../../../core/events/envelope/key-selection.ts';
@@ -28,7 +28,7 @@ import type { CopyPlan } from '../tables/table-host.ts';
 import type { SentEvents, SentInput } from './sent-events.ts';
 import type { SentChanges, SentOutput } from './sent-output.ts';
 
-/** Asks a thread to serve a definition on this port, until that closes. */
+/** Asks a thread to serve a stream on this port, until that closes. */
 export interface Opening {
   readonly session: number;
   readonly port: MessagePort;
@@ -43,7 +43,7 @@ export interface OperatorOrigin {
   readonly options: unknown;
 }
 
-/** All that a thread needs to create a definition's steps. */
+/** All that a thread needs to create a stream's steps. */
 export interface StepsOrigin {
   /** See `RELEASE`. */
   readonly release: string;

@@ -6,7 +6,7 @@
 import { READ_ENTRY } from '../../../core/events/backfill/read-record.ts';
 import type { ChangedTable } from '../../../core/events/operators/joined-changes.ts';
 import { type EntryPage, type EntryPlace, PartitionState } from '../../../core/events/operators/partition-state.ts';
-import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from '../../../core/events/operators/state-log.ts';
+import { FEEDERS_ENTRY, type LoggedChange, STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { StateFullError, StateTable } from '../../../core/events/operators/state-table.ts';
 import { NEW_STORE } from '../../../core/events/state/store-trust.ts';
 import { StoreDamageError, StoreReadError } from '../../../core/events/store/ordered-store.ts';
@@ -52,7 +52,7 @@ export class RemoteTable extends StateTable {
 
   override peek(key: string): unknown {
     if (key === READ_ENTRY) return this.summary.readRecord;
-    return key === DEFINITION_ENTRY ? this.summary.stepList : this.get(key);
+    return key === STEP_LIST_ENTRY ? this.summary.stepList : this.get(key);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * One definition on one thread, until either ends. You can call it at once: its port keeps the messages until the thread has loaded the
- * definition. If that fails, or the thread ends, all calls reject with `ThreadLostError`.
+ * One stream on one thread, until either ends. You can call it at once: its port keeps the messages until the thread has loaded the
+ * stream. If that fails, or the thread ends, all calls reject with `ThreadLostError`.
  */
 
 import { fileURLToPath } from 'node:url';
@@ -27,7 +27,7 @@ interface SessionOptions {
   readonly calls: AppCalls;
   readonly timeoutMs: number;
   readonly delayMs: number;
-  /** Whether the definition can still move to the app's thread. Otherwise a thread with other options only warns. */
+  /** Whether the stream can still move to the app's thread. Otherwise a thread with other options only warns. */
   readonly mayFallBack: boolean;
   /** It is called before the open calls reject. */
   readonly onEnd: (session: Session, end: ThreadEnd) => void;
@@ -40,7 +40,7 @@ export class Session implements ThreadUser {
   /** Resolves once it is loaded, or has ended. */
   readonly started: Promise<void>;
   isLoaded = false;
-  /** Why the definition has not loaded, unless another thread may do better. */
+  /** Why the stream has not loaded, unless another thread may do better. */
   loadProblem: string | null = null;
   /** Set instead, with `mayFallBack`: the option that differs on its thread. Close the session then. */
   otherOption: string | null = null;

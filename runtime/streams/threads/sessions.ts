@@ -1,4 +1,4 @@
-/** The threads of one definition: which has each partition, and what follows when one ends. A thread is replaced when it is next needed. */
+/** The threads of one stream: which has each partition, and what follows when one ends. A thread is replaced when it is next needed. */
 
 import type { ThreadStatus } from '../../../core/events/operators/stream-status.ts';
 import { Suspects } from '../../../core/events/operators/thread-suspects.ts';
@@ -30,7 +30,7 @@ export interface SessionsOptions {
 interface Seat {
   readonly number: number;
   session: Session | null;
-  /** Why the last one could not load the definition. */
+  /** Why the last one could not load the stream. */
   problem: string | null;
   busyMs: number;
   delayMs: number;
@@ -78,7 +78,7 @@ export class Sessions {
       .sort((a, b) => a.thread - b.thread);
   }
 
-  /** Loads the definition on its threads. Never rejects. @returns the option that differs on one of them, or null */
+  /** Loads the stream on its threads. Never rejects. @returns the option that differs on one of them, or null */
   async findOtherOption(): Promise<string | null> {
     this.#preloading = this.#startAll();
     await this.#preloading.catch(() => {});
@@ -86,10 +86,10 @@ export class Sessions {
     return this.live.find(({ otherOption }) => otherOption !== null)?.otherOption ?? null;
   }
 
-  /** @throws Error if a thread cannot load the definition */
+  /** @throws Error if a thread cannot load the stream */
   async ready(): Promise<void> {
     await this.#preloading;
-    // The load of another definition may have ended a thread since.
+    // The load of another stream may have ended a thread since.
     await this.#startAll();
     this.#isReady = true;
   }

@@ -1,4 +1,4 @@
-/** Sets up a definition with `threads`. Only this file is imported from outside, and only for such a definition. See README.md. */
+/** Sets up a stream with `threads`. Only this file is imported from outside, and only for such a stream. See README.md. */
 
 import { idleThreads, threadsWithOtherOption, threadsWithoutLog } from '../../../core/events/notices/idle-threads.ts';
 import { completing, type Remark } from '../../../core/events/notices/remarks.ts';
@@ -6,7 +6,7 @@ import { loggedNames } from '../../../core/events/operators/state-log.ts';
 import type { InnerSteps } from '../../../core/events/operators/step-counts.ts';
 import type { TimedOperator } from '../../../core/events/operators/timed-operator.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../core/events/plan/outline.ts';
 import type { Operator, OperatorOutput } from '../../../core/hooks/operator.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../core/hooks/steps.ts';
@@ -63,7 +63,7 @@ export function threadsFor(definition: Definition, services: Services): StepThre
     checked.operators.every(({ recipe }) => recipe.stateless) ||
     logsChanges(checked, intake.subscription, services.topics)
   )
-    return new DefinitionThreads(definition, services);
+    return new StreamThreads(definition, services);
   return onAppThread({ ...threadsWithoutLog(topic), pipeline }, services);
 }
 
@@ -77,7 +77,7 @@ function onAppThread(why: Remark, { notices }: Services): StepThreads {
   };
 }
 
-class DefinitionThreads implements StepThreads {
+class StreamThreads implements StepThreads {
   readonly host = hostOn(
     () => loggedNames(this.#definition.checked.operators),
     () => this.#sessions,
@@ -225,7 +225,7 @@ class DefinitionThreads implements StepThreads {
       topic: topic.name,
       partitions,
       assigned,
-      meets: isMergedDefinition(config) ? why : null,
+      meets: isMergedStream(config) ? why : null,
     });
   }
 
@@ -249,7 +249,7 @@ function hostOn(names: () => readonly string[], sessions: () => Sessions): Table
   };
 }
 
-/** The hold and `status` ask the definition about its tables. For those on a thread, their summaries have the answers. */
+/** The hold and `status` ask the stream about its tables. For those on a thread, their summaries have the answers. */
 function readingSummaries(operator: Operator): Operator {
   const { timed, steps } = operator;
   if (timed === undefined) return operator;

@@ -1,7 +1,7 @@
-/** The tables of a definition on this thread, with their copies on disk. remote-tables.ts stands for them on the app's thread. */
+/** The tables of a stream on this thread, with their copies on disk. remote-tables.ts stands for them on the app's thread. */
 
 import { READ_ENTRY } from '../../../core/events/backfill/read-record.ts';
-import { DEFINITION_ENTRY, FEEDERS_ENTRY, type LoggedChange } from '../../../core/events/operators/state-log.ts';
+import { FEEDERS_ENTRY, type LoggedChange, STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { StateFullError, type StateTable } from '../../../core/events/operators/state-table.ts';
 import { StoreReadError } from '../../../core/events/store/ordered-store.ts';
 import { forgetKeyPartitions } from '../../../core/hooks/keyed-operators.ts';
@@ -128,7 +128,7 @@ export class OwnTables implements TableCalls {
       outlook: timed?.outlook(table) ?? null,
       parts: steps?.outlines.map(({ hasState }, at) => (hasState ? steps.sizeOf(at, table) : null)) ?? [],
       feeders: table.get(FEEDERS_ENTRY),
-      stepList: table.get(DEFINITION_ENTRY),
+      stepList: table.get(STEP_LIST_ENTRY),
       readRecord: table.get(READ_ENTRY),
     };
   }

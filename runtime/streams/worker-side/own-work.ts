@@ -1,4 +1,4 @@
-/** Runs a definition's batches, ticks, erases and looks on this thread, with the same `LocalSite` as the app's thread, and packs the replies. */
+/** Runs a stream's batches, ticks, erases and looks on this thread, with the same `LocalSite` as the app's thread, and packs the replies. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { KeySelection, type SelectedKeys } from '../../../core/events/envelope/key-selection.ts';

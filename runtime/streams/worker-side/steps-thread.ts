@@ -1,4 +1,4 @@
-/** The entry of a worker thread for steps. It loads each definition that it gets a port for, and gives its calls their order. */
+/** The entry of a worker thread for steps. It loads each stream that it gets a port for, and gives its calls their order. */
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { failureOf } from '../../../core/events/results/failure.ts';
@@ -23,7 +23,7 @@ const TRIM_MS = 1000;
 const loads = new SerialQueue();
 const logs = new Set<PluginLog>();
 
-class ServedDefinition {
+class ServedStream {
   readonly #link: Link<AppCalls>;
   readonly #session: number;
   readonly #activity: Activity;
@@ -105,7 +105,7 @@ function serve(activity: Activity): void {
   // Null is a ping.
   parentPort?.on('message', (opening: Opening | null) => {
     activity.beat();
-    if (opening !== null) new ServedDefinition(opening, activity);
+    if (opening !== null) new ServedStream(opening, activity);
   });
 }
 

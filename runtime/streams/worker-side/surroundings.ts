@@ -21,7 +21,7 @@ import type { Activity } from '../threads/activity.ts';
 import type { Link } from '../threads/link.ts';
 import type { AppCalls, Report, StepsOrigin, Work } from '../threads/protocol.ts';
 
-/** One definition's place on this thread. */
+/** One stream's place on this thread. */
 export interface Place {
   readonly origin: StepsOrigin;
   readonly link: Link<AppCalls>;

@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { SHARED } from '../../../core/events/operators/shared-entries.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { StateTable } from '../../../core/events/operators/state-table.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { ENTRIES } from '../../../plugins/streams/entries.ts';
@@ -357,7 +357,7 @@ t('a failure while the switch copies the state is taken back', async () => {
 t('an erase deletes a group that a crash in the switch has copied without its cursor', () => {
   const table = new StateTable();
   const [own, left] = [0, 1].map((generation) => `process:process:${generation}\0${SHARED}0`) as [string, string];
-  table.put(DEFINITION_ENTRY, { steps: [{ kind: 'process', name: 'process', generation: 0 }] });
+  table.put(STEP_LIST_ENTRY, { steps: [{ kind: 'process', name: 'process', generation: 0 }] });
   for (const name of [own, left]) table.put(name, { keys: ['secret'], members: [[1, 0]] });
   ENTRIES.splitEntry(left, table, new Set(['secret']));
   assert.equal(table.names('process'), [own]);

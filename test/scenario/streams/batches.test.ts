@@ -5,9 +5,9 @@ import { JoinedChanges } from '../../../core/events/operators/joined-changes.ts'
 import { StateTable } from '../../../core/events/operators/state-table.ts';
 import { SortedKeys } from '../../../core/events/state/sorted-keys.ts';
 import type { EventInit } from '../../../core/hooks/index.ts';
-import { LazyResults } from '../../../plugins/operators/window/windows.ts';
 import { REVERSIBLE } from '../../../plugins/streams/aggregates/reversible.ts';
 import { definePipeline, type PipelineDefinition } from '../../../plugins/streams/index.ts';
+import { LazyResults } from '../../../plugins/streams/windows/windows.ts';
 import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
 import { dashboardOf, eventsOf } from '../../programs/dashboard.ts';
 import { start } from '../../support/start-runtime.ts';

@@ -1,4 +1,4 @@
-/** `events offsets` and `events seek` for a definition that merges. It has no group, and its topic only stands for its inputs. */
+/** `events offsets` and `events seek` for a stream that merges. It has no group, and its topic only stands for its inputs. */
 
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import type { GroupSummary } from '../../../events/topics.ts';
@@ -10,7 +10,7 @@ function mergingOf(pipelines: Pipelines, topic: string) {
   return config && { config, inputs: (pipelines.services.topics.named(topic) as InputsTopic).inputs };
 }
 
-/** The definition's progress, in the form of a group. Null for any other topic. */
+/** The stream's progress, in the form of a group. Null for any other topic. */
 export async function mergeAsGroup(pipelines: Pipelines, topic: string): Promise<GroupSummary | null> {
   const merging = mergingOf(pipelines, topic);
   if (merging === undefined) return null;
@@ -28,7 +28,7 @@ interface MergeSeek {
   readonly keepState: boolean;
 }
 
-/** Moves the definition in all its inputs. @returns null for any other topic */
+/** Moves the stream in all its inputs. @returns null for any other topic */
 export async function seekMerge(
   pipelines: Pipelines,
   { topic, group, to, keepState }: MergeSeek,

@@ -1,7 +1,7 @@
 /** Decides whether a runtime runs the configured pipelines, or leaves them to another process, as a stand-in does (stand-in.ts). */
 
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
-import { definitionsMerging } from '../../../../core/events/plan/outline.ts';
+import { streamsMerging } from '../../../../core/events/plan/outline.ts';
 import type { DefinitionsOf, ReadersOf } from '../../../events/topics.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
@@ -82,7 +82,7 @@ export class RolePart implements Part {
 
   definitionsOf(topic: string): ReturnType<DefinitionsOf> {
     const declared = this.runsPipelines ? this.#context.pipelines()?.declared : undefined;
-    return declared === undefined ? null : definitionsMerging(topic, declared);
+    return declared === undefined ? null : streamsMerging(topic, declared);
   }
 
   async #configOf(loaded: LoadedConfig): Promise<Config> {

@@ -4,7 +4,7 @@
  * tables also hands it to a guest that has some.
  */
 
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../../core/events/plan/outline.ts';
 import type { ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -41,7 +41,7 @@ export async function standInConfig(loaded: LoadedConfig): Promise<Config> {
   const checked =
     (await checkTopics({ ...config, topics, pipelines }, loaded.directory)) ??
     (await checkTopics({ ...config, topics, pipelines: [] }, loaded.directory));
-  const unstored = config.pipelines.filter(isMergedDefinition).map(({ topic }) => topic);
+  const unstored = config.pipelines.filter(isMergedStream).map(({ topic }) => topic);
   const kept = Object.entries(topics).flatMap(([name, topic]) => {
     const found = checked?.find((one) => one.name === name);
     return found?.propagator.recipe.inMemory || unstored.includes(name)

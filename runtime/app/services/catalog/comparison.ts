@@ -19,7 +19,7 @@ import {
 import { fieldOf, isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
 import { handlerMovesIn, strandedState } from '../../../../core/events/plan/handler-moves.ts';
 import { type Mismatch, mismatchesOf, movedRemoved, newPipelinesIn } from '../../../../core/events/plan/mismatches.ts';
-import { definedSteps, isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { definedSteps, isMergedStream } from '../../../../core/events/plan/outline.ts';
 import { isAmong, ofOtherPools, type PoolFacts } from '../../../../core/events/plan/pools.ts';
 import { type Field, flag, number, object, optional, text } from '../../../../core/kit/fields.ts';
 import { readMoves } from '../../../events/moves.ts';
@@ -90,7 +90,7 @@ export function wantedBy(config: Config): readonly WantedPipeline[] {
       key: `pipelines[${splitFrom === null ? index : pipelines.findIndex((one) => one.name === splitFrom)}]`,
       formerly,
       splitFrom,
-      ...(isMergedDefinition(pipeline) && { isMerged: true }),
+      ...(isMergedStream(pipeline) && { isMerged: true }),
       ...(definedSteps(pipeline) !== null && { isDefined: true }),
       ...(definedSteps(pipeline) === null && pipeline.operators.length > 0 && { hasOperators: true }),
       topic,

@@ -12,8 +12,8 @@ import {
 } from '../../../../core/events/operators/state-log.ts';
 import { STEPS_OPERATOR } from '../../../../core/events/plan/outline.ts';
 import { ringHash } from '../../../../core/hooks/index.ts';
-import { WINDOW_MOVES } from '../../../../plugins/operators/window/moves.ts';
 import { ENTRIES } from '../../../../plugins/streams/entries.ts';
+import { WINDOW_MOVES } from '../../../../plugins/streams/windows/moves.ts';
 
 const STEPS = { name: STEPS_OPERATOR, at: 0, operator: ENTRIES, obstacle: null };
 

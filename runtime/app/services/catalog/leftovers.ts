@@ -48,7 +48,7 @@ export async function countLeftovers(topics: StoredTopics, entry: CatalogEntry, 
   return { ...NOTHING_LEFT, ...events, ...ofInputs, ...store, deadLetters: letters?.count ?? 0 };
 }
 
-/** A definition that puts its inputs in order has its position in a checkpoint. It leaves no event behind, because those topics keep them. */
+/** A stream that puts its inputs in order has its position in a checkpoint. It leaves no event behind, because those topics keep them. */
 async function hasReadInputs(znodes: EventZnodes, storedName: string) {
   const { count } = propertiesOf(jsonIn((await znodes.read(checkpointPath(storedName)))?.data ?? null));
   return typeof count === 'number' && { hasRead: count > 0, partitions: 1 };
@@ -182,7 +182,7 @@ export async function deleteLeftovers(
   }
 }
 
-/** Kafka has a copy of a definition's position, where a new pipeline of this name would start. */
+/** Kafka has a copy of a stream's position, where a new pipeline of this name would start. */
 async function deleteListedOffsets(topics: StoredTopics, storedName: string): Promise<void> {
   const { merged } = mergePositionIn(jsonIn((await topics.znodes.read(checkpointPath(storedName)))?.data ?? null));
   for (const { topic } of merged)

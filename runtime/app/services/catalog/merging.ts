@@ -1,5 +1,5 @@
 /**
- * Lets a definition continue through a deploy that changes whether it merges its inputs (E795).
+ * Lets a stream continue through a deploy that changes whether it merges its inputs (E795).
  *
  *     it begins to merge       its tables become one, as in a growth to one partition. If they cannot, the deploy is refused
  *     it no longer needs to    its configuration gets the merge back, until a reprocess separates the partitions
@@ -23,7 +23,7 @@ import { readPartitionCounts } from './partition-counts.ts';
 
 const JOIN = 'merge';
 
-/** A definition that begins to merge, and has state. */
+/** A stream that begins to merge, and has state. */
 export interface Join {
   readonly change: CatalogChange;
   readonly propagator: string;
@@ -31,7 +31,7 @@ export interface Join {
   readonly from: number;
 }
 
-/** Gives each definition that has merged so far its merge again. */
+/** Gives each stream that has merged so far its merge again. */
 export async function withFormerMerges(config: Config, entries: readonly CatalogEntry[], znodes: EventZnodes) {
   let result = config;
   for (const pipeline of config.pipelines) {
@@ -143,7 +143,7 @@ export async function opsOfJoin({ change, from }: Join, znodes: EventZnodes) {
   return await placing(change.after.storedName, { growth: { id: JOIN, from, to: 1, stops: 1, by: null } }, znodes);
 }
 
-/** The same for the definitions that end their merge: in a reprocess, or because a reload has failed. */
+/** The same for the streams that end their merge: in a reprocess, or because a reload has failed. */
 export async function opsOfSeparations(changes: readonly CatalogChange[], znodes: EventZnodes) {
   const ending = changes.filter(({ before, after, wanted }) => {
     return (

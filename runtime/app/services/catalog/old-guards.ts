@@ -1,5 +1,5 @@
 /**
- * Reads a catalog of format 16 or 17. Those kept earlier workers away from a definition: a guard such as `~<name>` or `17~<name>` took each
+ * Reads a catalog of format 16 or 17. Those kept earlier workers away from a stream: a guard such as `~<name>` or `17~<name>` took each
  * of its names, and its real entry had a suffix on them, such as `@17`.
  */
 

@@ -1,4 +1,4 @@
-/** What release 0.1.2 has stored for a definition is converted, so a comparison with the catalog must not report it as left behind. */
+/** What release 0.1.2 has stored for a stream is converted, so a comparison with the catalog must not report it as left behind. */
 
 import { hasKeep } from '../../../../core/compat/keep-names.ts';
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
@@ -13,7 +13,7 @@ export function oldKeepNamesOf({ pipelines }: Config): readonly string[] {
   return names.map(handlerPipelineOf).filter((name) => pipelines.every((one) => one.name !== name));
 }
 
-/** For a comparison by another process, which may lack the definitions. The start compares again by itself. */
+/** For a comparison by another process, which may lack the streams. The start compares again by itself. */
 export function withoutConverted(found: Comparison, config: Config): Comparison {
   const converted = oldKeepNamesOf(config);
   return {

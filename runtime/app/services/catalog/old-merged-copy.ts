@@ -1,4 +1,4 @@
-/** Reaches a topic in which a definition has stored copies up to release 0.1.4. old-merged-topic.ts uses it. */
+/** Reaches a topic in which a stream has stored copies up to release 0.1.4. old-merged-topic.ts uses it. */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';

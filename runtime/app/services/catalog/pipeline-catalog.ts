@@ -332,7 +332,7 @@ export class PipelineCatalog implements CatalogAccess {
     return { refusals, warnings: warned.map(textOfMismatch), added, record };
   }
 
-  /** By stored name. Without `strict`, such a definition is held. */
+  /** By stored name. Without `strict`, such a stream is held. */
   async #joinRefusals({ changes }: CatalogComparison, config: Config, occasion: Occasion) {
     const own = occasion === 'start' ? [] : this.#config.pipelines.map(({ name }) => name);
     const scan: JoinHost['scan'] = async (place, see) =>

@@ -130,7 +130,7 @@ interface CardParts {
 function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: CardParts): PipelineCard {
   const tables = pipelines.services.keyStates.get(flow.name)?.tables;
   const { name } = flow;
-  // A definition's topics are in its code, and not in its options.
+  // A stream's topics are in its code, and not in its options.
   const shape = (definedSteps(config) && pipelines.declared.find((one) => one.name === name)) ?? config;
   const configured = [...outputsOf(shape), ...sideOutputsOf(shape), config.handling.deadLetter ?? []].flat();
   const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.services.topics.emittedTo(name)]);

@@ -18,7 +18,7 @@ import {
   topicsWhere,
 } from '../../../../core/events/move/topic-moves.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition, mergedTopicOf } from '../../../../core/events/plan/outline.ts';
+import { isMergedStream, mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import { OWN_TOPICS_PATH, replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import {
   checkNotGrown,
@@ -118,7 +118,7 @@ export async function* moveAll(request: AllRequest, context: CommandContext): As
   }
 }
 
-/** The stored names of the definitions that merge, also of those that this process lacks. */
+/** The stored names of the streams that merge, also of those that this process lacks. */
 async function mergingIn({ log }: MoveContext): Promise<readonly string[]> {
   const { entries } = await readCatalog(log.znodes);
   return entries.flatMap(({ storedName, topic }) => (topic === mergedTopicOf(storedName) ? storedName : []));
@@ -219,10 +219,10 @@ class MoveOfAll {
       throw new RangeError(`this process knows no topic to move from Kafka: ${remedy}`);
   }
 
-  /** The values of a merged definition have to meet in one partition. */
+  /** The values of a merged stream have to meet in one partition. */
   get #read(): readonly string[] {
     const readers = this.#context.pipelines.config.pipelines.filter(isReader);
-    const merged = readers.filter(isMergedDefinition).map(({ topic }) => topic);
+    const merged = readers.filter(isMergedStream).map(({ topic }) => topic);
     return [...new Set(readers.map(({ topic }) => topic))].filter((topic) => !merged.includes(topic));
   }
 
@@ -378,7 +378,7 @@ class MoveOfAll {
     await places.change(pipelines, (moves) => new Map([...moves, ...moving]), { signal });
   }
 
-  /** A definition's merged topic may store nothing. The catalog still has it as that pipeline's place, so it moves with the state. */
+  /** A stream's merged topic may store nothing. The catalog still has it as that pipeline's place, so it moves with the state. */
   async #mergedBeside(topics: readonly string[]): Promise<readonly string[]> {
     const merging = await mergingIn(this.#context);
     return merging.filter((name) => topics.includes(stateTopicOf(name))).map(mergedTopicOf);

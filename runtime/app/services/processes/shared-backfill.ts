@@ -1,4 +1,4 @@
-/** Brings a backfill to the process that has the definition's partitions. If several have some, it refuses wherever it runs. */
+/** Brings a backfill to the process that has the stream's partitions. If several have some, it refuses wherever it runs. */
 
 import type { BackfillOptions, BackfillReport } from '../../../../core/events/backfill/report.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';

@@ -1,5 +1,5 @@
 /**
- * How far the conversion of a definition has come, and which process does it. Both are below the pipeline's znode:
+ * How far the conversion of a stream has come, and which process does it. Both are below the pipeline's znode:
  *
  *     conversion   the steps that are done, and where the next one continues. It changes with the data, in one transaction
  *     converter    the id of the process. Each write checks its version, so one that was only frozen writes nothing more
@@ -11,7 +11,7 @@ import { jsonIn } from '../../../events/shared/znodes.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { TransactionWriter } from '../../../pipelines/base/effects/transaction-writer.ts';
 import { readLiveProcesses } from '../health/process-facts.ts';
-import type { Conversion, ConversionStep, StepWrites, StoredDefinition } from './conversion-step.ts';
+import type { Conversion, ConversionStep, StepWrites, StoredStream } from './conversion-step.ts';
 
 export interface Progress {
   readonly done: readonly string[];
@@ -28,15 +28,15 @@ export async function readProgress(storedName: string, znodes: EventZnodes): Pro
   return (jsonIn((await znodes.read(progressPath(storedName)))?.data ?? null) ?? null) as Progress | null;
 }
 
-/** The right to convert one definition. Close it when you are done. */
+/** The right to convert one stream. Close it when you are done. */
 export class Claim {
-  readonly #stored: StoredDefinition;
+  readonly #stored: StoredStream;
   readonly #fence: Conversion['fence'];
   readonly #writer: TransactionWriter;
   #isLost = false;
 
   /** @returns null while another live process has it */
-  static async take(stored: StoredDefinition): Promise<Claim | null> {
+  static async take(stored: StoredStream): Promise<Claim | null> {
     const { config, services, znodes } = stored;
     const path = `/threadkeeper/pipelines/${config.storedName}/converter`;
     const ownId = services.sharing?.neighbours.ownId ?? '';
@@ -47,7 +47,7 @@ export class Claim {
     return outcome === 'committed' ? new Claim(stored, { type: 'check', path, version: version + 1 }) : null;
   }
 
-  private constructor(stored: StoredDefinition, check: Conversion['fence']) {
+  private constructor(stored: StoredStream, check: Conversion['fence']) {
     const { znodes, run, frameBytesMax, seams } = stored.services;
     const pipeline = stored.config.storedName;
     const marker = `${check.path}/commit`;

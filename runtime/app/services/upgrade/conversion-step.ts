@@ -1,4 +1,4 @@
-/** One step in the conversion of what release 0.1.2 has stored for a definition. converter.ts has the list, and runs it. */
+/** One step in the conversion of what release 0.1.2 has stored for a stream. converter.ts has the list, and runs it. */
 
 import type { ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { CatalogEntry } from '../../../../core/events/plan/catalog.ts';
@@ -11,7 +11,7 @@ import type { PipelineServices } from '../../../pipelines/lifecycle/make-pipelin
 import type { StoredTopics } from '../catalog/stored-topics.ts';
 
 /** A definition of the running configuration, and the way to its data. */
-export interface StoredDefinition {
+export interface StoredStream {
   readonly checked: CheckedPipeline;
   readonly config: CheckedPipeline['config'];
   /** Its log names the pipeline. A stop aborts `draining`. */
@@ -32,7 +32,7 @@ export interface StepWrites {
   readonly reached: unknown;
 }
 
-export interface Conversion extends StoredDefinition {
+export interface Conversion extends StoredStream {
   /** What this step's last commit has noted. Undefined before its first. */
   readonly reached: unknown;
   /** The store of the pipeline `<name>.handler`. Null if there is none to convert. */
@@ -49,9 +49,9 @@ export interface ConversionStep {
   /** For `status`. */
   readonly doing: string;
   /** Each start asks, so look only at znodes. It must be false after `cleanUp`, and for data that this release has written. */
-  isNeeded(stored: StoredDefinition): boolean | Promise<boolean>;
-  /** No process runs the definition meanwhile. After a crash or an error, it is called again. */
+  isNeeded(stored: StoredStream): boolean | Promise<boolean>;
+  /** No process runs the stream meanwhile. After a crash or an error, it is called again. */
   run(conversion: Conversion): Promise<void>;
-  /** Deletes what is no longer needed, while the definition runs. It may be called again, and by several processes. */
-  cleanUp?(stored: StoredDefinition): Promise<void>;
+  /** Deletes what is no longer needed, while the stream runs. It may be called again, and by several processes. */
+  cleanUp?(stored: StoredStream): Promise<void>;
 }

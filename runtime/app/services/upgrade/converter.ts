@@ -1,5 +1,5 @@
 /**
- * Converts the data of definitions from release 0.1.2, which ran a definition as up to three pipelines (E126).
+ * Converts the data of streams from release 0.1.2, which ran a stream as up to three pipelines (E126).
  *
  *     each step that is needed ─▶ the pipeline starts ─▶ delete what is unused
  *
@@ -24,7 +24,7 @@ import { logsFor } from '../../../pipelines/lifecycle/services.ts';
 import { readCatalog } from '../catalog/catalog-znodes.ts';
 import type { StoredTopics } from '../catalog/stored-topics.ts';
 import { Claim, progressPath, readProgress } from './conversion-progress.ts';
-import type { ConversionStep, StoredDefinition } from './conversion-step.ts';
+import type { ConversionStep, StoredStream } from './conversion-step.ts';
 import { LETTERS_STEP } from './kept-letters.ts';
 import { BACKLOG_STEP, TIMELINE_STEP, VALUES_STEP } from './kept-values.ts';
 import { OldKeepStore, oldKeepEntryOf } from './old-keep.ts';
@@ -61,7 +61,7 @@ class Pending implements PendingConversion {
   }
 }
 
-export class DefinitionConverter implements Converter {
+export class StreamConverter implements Converter {
   readonly #running: RunningPipelines;
   readonly #host: ConverterHost;
   /** Both by stored name. `services.conversions` has the same entries as the first. */
@@ -114,7 +114,7 @@ export class DefinitionConverter implements Converter {
   }
 
   /** The progress is read first, because a clean-up removes it last. */
-  async #look(checked: CheckedPipeline): Promise<{ stored: StoredDefinition; due: readonly ConversionStep[] }> {
+  async #look(checked: CheckedPipeline): Promise<{ stored: StoredStream; due: readonly ConversionStep[] }> {
     const { config } = checked;
     const { znodes } = this.#host;
     const progress = await readProgress(config.storedName, znodes);

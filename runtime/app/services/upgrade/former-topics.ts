@@ -1,5 +1,5 @@
 /**
- * Up to release 0.1.4, a definition stored events in `<name>.merged` and `<name>.handler` if something read them there. It no longer does,
+ * Up to release 0.1.4, a stream stored events in `<name>.merged` and `<name>.handler` if something read them there. It no longer does,
  * so the start refuses while a group or a plugin relies on those. Then each is deleted, here or once the steps have handled its backlog.
  */
 

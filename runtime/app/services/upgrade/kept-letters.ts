@@ -1,4 +1,4 @@
-/** Gives a definition the dead letters of its pipeline `<name>.handler`, and then removes that pipeline. */
+/** Gives a stream the dead letters of its pipeline `<name>.handler`, and then removes that pipeline. */
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import { isRecord } from '../../../../core/events/envelope/envelope.ts';
@@ -13,7 +13,7 @@ import { lettersTopicOf } from '../../../pipelines/lifecycle/make-pipeline.ts';
 import { CATALOG_PATH } from '../catalog/catalog-znodes.ts';
 import { deleteLeftovers, ownTopicsOf } from '../catalog/leftovers.ts';
 import { leftEventsIn } from '../catalog/old-left-events.ts';
-import type { Conversion, ConversionStep, StoredDefinition } from './conversion-step.ts';
+import type { Conversion, ConversionStep, StoredStream } from './conversion-step.ts';
 import { oldKeepEntryOf } from './old-keep.ts';
 
 const PIECE = { letters: 100, chars: 1 << 19 };
@@ -106,7 +106,7 @@ interface LeftEvents {
 
 /** Visits the events that the group has not settled. */
 export async function readLeft(
-  { topics, znodes }: StoredDefinition,
+  { topics, znodes }: StoredStream,
   { place, group, offsets }: LeftEvents,
   visit: (delivery: Delivery) => Promise<void>,
 ): Promise<void> {
@@ -121,7 +121,7 @@ export async function readLeft(
 }
 
 /** Deletes the topics, groups and znodes of that pipeline, except the topics that something reads. */
-export async function deleteOldKeep({ config, services, topics, znodes, entries }: StoredDefinition): Promise<void> {
+export async function deleteOldKeep({ config, services, topics, znodes, entries }: StoredStream): Promise<void> {
   const name = handlerPipelineOf(config.storedName);
   // A deploy has removed `keep` in the middle of the conversion.
   if (entries.some(({ storedName }) => storedName === name)) return;

@@ -1,5 +1,5 @@
 /**
- * Takes the values of `keep` from the pipeline `<name>.handler` to the definition's own store of keys. They are copied, because `setState`
+ * Takes the values of `keep` from the pipeline `<name>.handler` to the stream's own store of keys. They are copied, because `setState`
  * and retention would make a new computation differ. Then what that pipeline has not handled yet is applied, by the same ranks.
  *
  * Each commit has at most a piece of the data, and notes where the next begins.
@@ -77,7 +77,7 @@ export const BACKLOG_STEP: ConversionStep = {
   run: (conversion) => NewKeep.use(conversion, (target) => new Backlog(target, conversion).apply()),
 };
 
-/** The definition's store of keys, and the piece that is about to be committed there. */
+/** The stream's store of keys, and the piece that is about to be committed there. */
 class NewKeep {
   readonly store: PipelineStore;
   readonly letters: KeepLetters;

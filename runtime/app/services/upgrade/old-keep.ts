@@ -1,5 +1,5 @@
 /**
- * The pipeline `<name>.handler`, in which release 0.1.2 stored the values of a definition's `keep`. Its catalog entry says that it has
+ * The pipeline `<name>.handler`, in which release 0.1.2 stored the values of a stream's `keep`. Its catalog entry says that it has
  * not been converted yet. Until then, this process answers reads from its state topic, also while older workers still write there.
  */
 
@@ -16,16 +16,16 @@ import { StateTopic } from '../../../pipelines/base/state/state-topic.ts';
 import { removePipelineStores } from '../../../pipelines/base/state/store-folders.ts';
 import { ownTopic } from '../../../pipelines/lifecycle/services.ts';
 import { CATALOG_PATH } from '../catalog/catalog-znodes.ts';
-import type { StoredDefinition } from './conversion-step.ts';
+import type { StoredStream } from './conversion-step.ts';
 
-/** Undefined if there is nothing to convert. A definition that has lost its `keep` leaves that pipeline behind, as any other. */
-export function oldKeepEntryOf({ config, entries }: StoredDefinition): CatalogEntry | undefined {
+/** Undefined if there is nothing to convert. A stream that has lost its `keep` leaves that pipeline behind, as any other. */
+export function oldKeepEntryOf({ config, entries }: StoredStream): CatalogEntry | undefined {
   const name = handlerPipelineOf(config.storedName);
   return hasKeep(config) ? entries.find(({ storedName }) => storedName === name) : undefined;
 }
 
 /** The options for a store of keys outside any intake. */
-export function storeOptionsOf(pipeline: string, { checked, services }: StoredDefinition) {
+export function storeOptionsOf(pipeline: string, { checked, services }: StoredStream) {
   const { storeDirectory: directory, sharing, topics, seams } = services;
   const own = ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services);
   const topic = new StateTopic(own, services);
@@ -33,18 +33,18 @@ export function storeOptionsOf(pipeline: string, { checked, services }: StoredDe
 }
 
 export class OldKeepStore extends PipelineStore {
-  readonly #stored: StoredDefinition;
+  readonly #stored: StoredStream;
   readonly #name: string;
   readonly #closed = sharedAbort();
 
-  private constructor(stored: StoredDefinition, name: string) {
+  private constructor(stored: StoredStream, name: string) {
     super(storeOptionsOf(name, stored));
     this.#stored = stored;
     this.#name = name;
   }
 
-  /** The definition's reads go to it until the definition has its sink. */
-  static async open(stored: StoredDefinition): Promise<OldKeepStore> {
+  /** The stream's reads go to it until the stream has its sink. */
+  static async open(stored: StoredStream): Promise<OldKeepStore> {
     const { config, services } = stored;
     const store = new OldKeepStore(stored, handlerPipelineOf(config.storedName));
     await store.topic.own.open();

@@ -1,5 +1,5 @@
 /**
- * Before 0.2, an erase left no note. So each definition counts as if one had covered it at its upgrade, and no backfill starts by itself
+ * Before 0.2, an erase left no note. So each stream counts as if one had covered it at its upgrade, and no backfill starts by itself
  * that could bring back such a key (E796). An import left none either, so the note also protects the values of its tables.
  * Other pipelines on Kafka get it too, because their reprocess cannot skip the events of such keys.
  */

@@ -1,4 +1,4 @@
-/** Gives a runtime's pipelines the upgrade, and the converter of definitions. */
+/** Gives a runtime's pipelines the upgrade, and the converter of streams. */
 
 import type { RunningOptions } from '../../../pipelines/lifecycle/running-pipelines.ts';
 import type { PipelineCatalog } from '../catalog/pipeline-catalog.ts';
@@ -20,11 +20,11 @@ export function upgradesOf(
       await upgradeData({ ...wanted, znodes, topics, log: seams.log, nowMs: seams.clock.now(), ownId, wait });
     },
     async converterOf(running) {
-      const { DefinitionConverter } = await import('./converter.ts');
+      const { StreamConverter } = await import('./converter.ts');
       // A reload changes the configuration.
       const data = () => catalog.dataOf(running.config, running.services.draining);
       const onConverted = () => membership?.update();
-      return new DefinitionConverter(running, { znodes: data().znodes, topics: () => data().topics(), onConverted });
+      return new StreamConverter(running, { znodes: data().znodes, topics: () => data().topics(), onConverted });
     },
   };
 }

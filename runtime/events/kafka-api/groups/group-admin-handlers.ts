@@ -17,7 +17,7 @@ const MemberType = { classic: 0, consumer: 1, process: 1 } as const;
 /** The kind of a group that has offsets, but has never had a Kafka client as a member. */
 const OFFSETS_ONLY: GroupKind = { type: 'classic', protocolType: CONSUMER_PROTOCOL, generation: 0 };
 
-/** That of a definition that merges. Kafka's tools leave the offsets of a stable group alone. */
+/** That of a stream that merges. Kafka's tools leave the offsets of a stable group alone. */
 const MERGING = { ...OFFSETS_ONLY, state: 'Stable' };
 
 export function groupAdminHandlers(parts: GroupParts): ApiHandlers {

@@ -1,5 +1,5 @@
 /**
- * Shows each definition that merges to Kafka's tools as a group, like any other pipeline. It reads its inputs without a group, so the
+ * Shows each stream that merges to Kafka's tools as a group, like any other pipeline. It reads its inputs without a group, so the
  * offsets are those of its checkpoint, and no client can change them. A real group with the same name hides it.
  */
 
@@ -13,7 +13,7 @@ import type { KnownTopics } from '../../topics/groups/known-topics.ts';
 /** By group. */
 export type MergeGroups = ReadonlyMap<string, ReadonlyMap<TopicPartition, { readonly offset: number }>>;
 
-/** Only inputs on this event log count. A removed definition leaves its checkpoint, but must not leave a group that nobody can delete. */
+/** Only inputs on this event log count. A removed stream leaves its checkpoint, but must not leave a group that nobody can delete. */
 export async function readMergeGroups(
   znodes: EventZnodes,
   topics: KnownTopics,

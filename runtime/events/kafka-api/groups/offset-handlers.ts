@@ -124,7 +124,7 @@ export function faultOfOffset(
 }
 
 /**
- * Tools ask for all offsets, and consumers name their partitions. So a consumer with the name of a definition never skips what that
+ * Tools ask for all offsets, and consumers name their partitions. So a consumer with the name of a stream never skips what that
  * has read.
  */
 async function committedIn(

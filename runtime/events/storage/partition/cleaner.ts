@@ -54,7 +54,7 @@ export class Cleaner {
     this.#options = options;
   }
 
-  /** Events that are due for removal end at this offset, and stay only for a definition that has not read them. */
+  /** Events that are due for removal end at this offset, and stay only for a stream that has not read them. */
   get overdueTo(): number {
     return Math.max(this.#sparedTo.segments, this.#sparedTo.tombstones);
   }

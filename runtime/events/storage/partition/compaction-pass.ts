@@ -29,7 +29,7 @@ export interface PassOptions extends CleaningOptions {
   readonly cleanTo: number;
   /** Tombstones below may be removed. */
   readonly tombstonesTo: number;
-  /** Those from this offset on stay all the same, because a definition has yet to read them (E690). */
+  /** Those from this offset on stay all the same, because a stream has yet to read them (E690). */
   readonly keptFrom: number;
   /** Gets the offset of each tombstone that stays only for that reason. */
   readonly onSpared: (offset: number) => void;

@@ -1,5 +1,5 @@
 /**
- * Keeps retention away from the events that a definition with a merge has not settled (E613), and compaction away from the
+ * Keeps retention away from the events that a stream with a merge has not settled (E613), and compaction away from the
  * tombstones among them (E690). It has no copy of them, and may be paused, held or stopped for days. A notice says when that takes effect.
  * It goes by the checkpoints' znodes, which may lag but never lead.
  */
@@ -17,7 +17,7 @@ import type { TopicLog } from '../topic-log.ts';
 
 const LOOK_EVERY_MS = 10_000;
 
-/** The stored names of the definitions that merge a topic. Null if this process does not run the pipelines, or is starting them. */
+/** The stored names of the streams that merge a topic. Null if this process does not run the pipelines, or is starting them. */
 export type DefinitionsOf = (topic: string) => readonly string[] | null;
 
 interface Position {
@@ -92,7 +92,7 @@ export class UnreadInputs {
 
   async #positionsIn({ name, id }: TopicLog, known: readonly string[] | null): Promise<Look['positions']> {
     const { znodes } = this.#options;
-    // A reload may add a definition, whose position is then unknown.
+    // A reload may add a stream, whose position is then unknown.
     if (known?.length === 0) return null;
     return [...(await readCheckpoints(znodes, known))].flatMap(([pipeline, checkpoint]) => {
       const own = unsettledIn(name, [checkpoint], known === null ? 'all' : 'readers', id);
@@ -112,7 +112,7 @@ export class UnreadInputs {
   }
 }
 
-/** The definitions for which the topic keeps events that are due for removal. */
+/** The streams for which the topic keeps events that are due for removal. */
 async function holdersOf({ partitions }: TopicLog, positions: readonly Position[]): Promise<readonly string[]> {
   const holders = new Set<string>();
   for (const partition of partitions) {
@@ -121,7 +121,7 @@ async function holdersOf({ partitions }: TopicLog, positions: readonly Position[
     const overdueTo = await partition.overdueTo();
     for (const one of positions) {
       if (offsetOf(one) >= overdueTo || holders.has(one.pipeline)) continue;
-      // A definition that has read everything may stand before a transaction's marker.
+      // A stream that has read everything may stand before a transaction's marker.
       const { events } = await countEvents(partition, offsetOf(one), { bytes: 1 });
       if (events > 0) holders.add(one.pipeline);
     }

@@ -83,12 +83,12 @@ export function listedOperatorsOf({ listed, operators }: CheckedPipeline): reado
   return listed ?? operators;
 }
 
-/** The tables of a definition's `keep`. */
+/** The tables of a stream's `keep`. */
 export function keptTablesOf({ operators }: Pick<CheckedPipeline, 'operators'>): readonly KeptTableOutline[] {
   return operators[0]?.recipe.keptTables ?? [];
 }
 
-/** How many worker threads a definition has asked for. Its entry in the configuration wins. */
+/** How many worker threads a stream has asked for. Its entry in the configuration wins. */
 export function stepThreadsOf({ config, operators }: Pick<CheckedPipeline, 'config' | 'operators'>): number {
   return config.threads ?? operators[0]?.recipe.stepThreads ?? 0;
 }

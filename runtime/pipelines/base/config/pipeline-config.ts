@@ -4,7 +4,7 @@
  */
 
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition, mergedTopicOf } from '../../../../core/events/plan/outline.ts';
+import { isMergedStream, mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import {
   CONCURRENCY_MAX,
   type HandlingLimits,
@@ -283,13 +283,13 @@ export function withStoredNames<Flow extends Pick<Config, 'pipelines'> & Partial
   const feeding = new Set(config.pipelines.map(({ splitFrom }) => splitFrom));
   const pipelines = config.pipelines.map((pipeline) => {
     const { storedName, formerNames } = names.get(pipeline.name) ?? pipeline;
-    const input = isMergedDefinition(pipeline) ? mergedTopicOf(storedName) : pipeline.topic;
+    const input = isMergedStream(pipeline) ? mergedTopicOf(storedName) : pipeline.topic;
     const topic = typeof pipeline.splitFrom === 'string' ? storedName : input;
     const to = feeding.has(pipeline.name) ? handlerPipelineOf(storedName) : pipeline.to;
     return Object.freeze({ ...pipeline, storedName, formerNames, topic, to });
   });
   const renamed = new Map(
-    config.pipelines.flatMap((one, at) => (isMergedDefinition(one) ? [[one.topic, pipelines[at]?.topic]] : [])),
+    config.pipelines.flatMap((one, at) => (isMergedStream(one) ? [[one.topic, pipelines[at]?.topic]] : [])),
   );
   const topics = Object.entries(config.topics ?? {}).map(([name, topic]) => [renamed.get(name) ?? name, topic]);
   const own = renamed.size === 0 ? {} : { topics: Object.fromEntries(topics) };

@@ -31,7 +31,7 @@ const MODULES: Readonly<Record<StepKind, Readonly<Record<string, `${string}.ts`>
     sample: 'operators/sample.ts',
     split: 'operators/split.ts',
     tee: 'operators/tee.ts',
-    window: 'operators/window/index.ts',
+    window: 'operators/window.ts',
   },
   handler: {
     file: 'handlers/file.ts',

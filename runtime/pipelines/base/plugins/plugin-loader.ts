@@ -109,7 +109,7 @@ export class PluginLoader {
     const name = await this.#upToDate(known, use, place);
     this.#used.add(name);
     if (table.kind === 'propagator') this.#lasting.add(name);
-    // A merge that its definition may not need has another name, so that it hides no built-in generator.
+    // A merge that its stream may not need has another name, so that it hides no built-in generator.
     return [name, mergedTopicOf(name)].find((one) => table.pluginOf(one) !== null) ?? null;
   }
 

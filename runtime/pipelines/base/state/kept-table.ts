@@ -1,4 +1,4 @@
-/** Reads one table of a definition's `keep`. All its tables share one store of keys, so this translates keys (kept-values.ts). */
+/** Reads one table of a stream's `keep`. All its tables share one store of keys, so this translates keys (kept-values.ts). */
 
 import type { Observable } from 'rxjs';
 import type { EntriesRange, EntryPage } from '../../../../core/events/entries/stored-entries.ts';

@@ -10,7 +10,7 @@ import { type StateView, shownState, viewedKeyOf } from '../../../../core/events
 import { type EntriesRange, type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { viewedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { copyData } from '../../../../core/events/envelope/data-copy.ts';
-import { keyOfStreamRecord } from '../../../../core/events/key-streams/stream-notes.ts';
+import { keyOfChunkRecord } from '../../../../core/events/key-streams/stream-notes.ts';
 import type { KeyFilter } from '../../../../core/events/labels/label-index.ts';
 import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
@@ -107,7 +107,7 @@ interface Comparer {
 /** The keys of one pipeline. */
 export class KeyStates {
   readonly storedName: string;
-  /** @internal Those of a definition's `keep`. A reload may change them. */
+  /** @internal Those of a stream's `keep`. A reload may change them. */
   tables: readonly KeptTableOutline[] = [];
   readonly #watchers = new Map<string, Watchers>();
   readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
@@ -183,7 +183,7 @@ export class KeyStates {
     this.#stopListening();
     this.#stopListening = store.listen({
       onRecord: (record) => {
-        if (this.#streamReaders.size > 0) this.#wakeStreamReaders(record);
+        if (this.#streamReaders.size > 0) this.#wakeChunkReaders(record);
         if (this.#watchers.size + this.#touchListeners.size === 0) return;
         const key = this.#keyOf(record);
         if (key !== null) this.#touch(key, record);
@@ -382,12 +382,12 @@ export class KeyStates {
   }
 
   /** @internal */
-  hasStreamReader(key: string): boolean {
+  hasChunkReader(key: string): boolean {
     return this.#streamReaders.has(key);
   }
 
-  #wakeStreamReaders(record: StoreRecord): void {
-    const key = keyOfStreamRecord(record);
+  #wakeChunkReaders(record: StoreRecord): void {
+    const key = keyOfChunkRecord(record);
     if (key === null) return;
     for (const reader of this.#streamReaders.get(key) ?? []) reader.next(record.text === null ? 'removed' : 'added');
   }

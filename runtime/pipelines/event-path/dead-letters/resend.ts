@@ -223,7 +223,7 @@ export class Resender {
       );
     }
     const key = keyOf(event);
-    // The steps of a definition have to know which input it is from.
+    // The steps of a stream have to know which input it is from.
     const source = topic.isStored ? topic : this.#targetOf(letter);
     const plain: Delivery = {
       topic: source?.name ?? letter.topic,

@@ -582,7 +582,7 @@ export class Intake {
   partitionOf(home: number, loaded: ReadonlyMap<number, number> = this.#loaded): number | null {
     if (loaded.has(home)) return home;
     if (!this.subscription.hasAssignments) return this.#wasLoaded || loaded !== this.#loaded ? home : null;
-    // Another process may know of more partitions, except for a definition's merged inputs.
+    // Another process may know of more partitions, except for a stream's merged inputs.
     const count = this.store.isShared && this.topic.isStored ? null : this.topic.propagator.partitionCount();
     const isMissing = count !== null && home >= count && !this.subscription.assignments().has(home);
     return isMissing && loaded.has(home % count) ? home % count : null;

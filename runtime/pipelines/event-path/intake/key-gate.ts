@@ -15,7 +15,7 @@ interface PartitionEnd {
   readonly end: number;
   /** A recreated topic has other events at the same offsets. */
   readonly topicId: string | undefined;
-  /** So has the next assignment of a definition's ordered inputs. Absent for any other partition. */
+  /** So has the next assignment of a stream's ordered inputs. Absent for any other partition. */
   readonly assignment?: number | undefined;
 }
 

@@ -158,7 +158,7 @@ export class StoreFeed {
     return Math.min(delayed, later);
   }
 
-  /** The keys of a definition's `keep` in this process's partitions, and their memory. @param table  '' for the unnamed one */
+  /** The keys of a stream's `keep` in this process's partitions, and their memory. @param table  '' for the unnamed one */
   sizeOfTable(table: string): { readonly entries: number; readonly bytes: number } {
     const { isShared, mirror } = this.#options.store;
     const { partitions } = mirror.counts;

@@ -35,7 +35,7 @@ export interface Whole extends WholeStreamOptions {
 }
 
 /** Cold. Continues across reloads, and completes when the pipeline is removed or closed. */
-export function followStream(
+export function followChunks(
   keys: KeyStates,
   key: string,
   after: string | null,

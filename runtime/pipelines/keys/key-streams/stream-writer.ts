@@ -20,7 +20,7 @@ import type { StoredTask, TaskEnd } from '../../../../core/events/tasks/task-rec
 import type { Draft } from '../../event-path/commit/draft.ts';
 import type { StoreView } from '../../event-path/intake/intake.ts';
 
-export class StreamWriter {
+export class ChunkWriter {
   readonly #intake: StoreView;
   readonly #hasReader: (key: string) => boolean;
   /** The last sequence number given to any key. Drafts that are not committed leave gaps, which do no harm. */

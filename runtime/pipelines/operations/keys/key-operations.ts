@@ -33,7 +33,7 @@ import { KeptTable } from '../../base/state/kept-table.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 import type { StatesSelection } from '../../base/state/selected-states.ts';
 import { countStates } from '../../keys/count-states.ts';
-import { followStream, type Whole } from '../../keys/key-streams/follow-stream.ts';
+import { followChunks, type Whole } from '../../keys/key-streams/follow-stream.ts';
 import { SortedStates } from '../../keys/sorted-states.ts';
 import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { logsFor, writerOf } from '../../lifecycle/services.ts';
@@ -154,7 +154,7 @@ export class KeyOperations {
     whole?: Whole,
   ): Observable<StreamItem | StreamHold | StreamEnd> {
     checkString(key, 'key');
-    return followStream(this.statesOf(pipeline), key, after, this.#running.services.seams.clock, whole);
+    return followChunks(this.statesOf(pipeline), key, after, this.#running.services.seams.clock, whole);
   }
 
   /** @internal See `Runtime.states$`. */

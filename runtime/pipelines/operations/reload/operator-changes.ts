@@ -1,9 +1,9 @@
 /** What a reload does to the open state of a pipeline's operators, for `config plan` and the log. */
 
 import { addedParts } from '../../../../core/events/backfill/added-tables.ts';
-import { DEFINITION_ENTRY, loggedNames, removalNotice } from '../../../../core/events/operators/state-log.ts';
+import { loggedNames, removalNotice, STEP_LIST_ENTRY } from '../../../../core/events/operators/state-log.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
-import { definedSteps, isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { definedSteps, isMergedStream } from '../../../../core/events/plan/outline.ts';
 import { type Plan, type PlanStep, withoutCode } from '../../../../core/events/plan/plan.ts';
 import { isStored, type StepChanges, stepChanges } from '../../../../core/events/plan/step-changes.ts';
 import { describeChange } from '../../../../core/hooks/state-definition.ts';
@@ -22,7 +22,7 @@ export function isSameChain(old: CheckedPipeline | null, wanted: CheckedPipeline
   return isSame(withoutCode(old?.config.operators), withoutCode(wanted.config.operators));
 }
 
-/** Adds to a plan what it does to the steps of definitions, a warning for each change that touches open state, and a refusal for each hold. */
+/** Adds to a plan what it does to the steps of streams, a warning for each change that touches open state, and a refusal for each hold. */
 export function withStateChanges(
   steps: readonly PlanStep[],
   running: Pick<RunningPipelines, 'checked' | 'byName' | 'services'>,
@@ -54,13 +54,13 @@ export function withStateChanges(
 function holdOf(pipeline: ReturnType<RunningPipelines['byName']['get']>, next: CheckedPipeline): string | null {
   const stage = pipeline?.stages.sink;
   if (stage == null || stage.sink.heldBecause !== null || summariesOf(next) === undefined) return null;
-  const stored = Array.from(stage.states?.ready().values() ?? [], ({ tables }) => tables[0]?.peek(DEFINITION_ENTRY));
+  const stored = Array.from(stage.states?.ready().values() ?? [], ({ tables }) => tables[0]?.peek(STEP_LIST_ENTRY));
   return stored.map((list) => listOf(next, list)).find((list) => typeof list === 'string') ?? null;
 }
 
 /** The list of steps that a partition would have after this one. A string says why they cannot continue. */
 function listOf({ operators, config }: CheckedPipeline, list: unknown, hasHadEvents = false) {
-  const isMerged = isMergedDefinition(config);
+  const isMerged = isMergedStream(config);
   // The catalog says whether separate tables can become one.
   const stored = isMerged && list !== undefined ? { ...propertiesOf(list), isMerged } : list;
   return operators[0]?.recipe.backfill?.(isMerged).listIn({ stored, hasHadEvents }, 0);
@@ -73,7 +73,7 @@ function stateWarnings(old: CheckedPipeline, next: CheckedPipeline, ofSteps: Ste
   return holdWarnings(old, next) ?? [...ofSteps.warnings, ...(definedSteps(next.config) === null ? ofOperators : [])];
 }
 
-/** Null unless both are definitions. */
+/** Null unless both are streams. */
 function changesOfSteps(old: CheckedPipeline, next: CheckedPipeline): StepChanges | null {
   const [before, after] = [old, next].map(summariesOf);
   if (before === undefined || after === undefined) return null;

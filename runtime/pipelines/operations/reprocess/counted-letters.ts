@@ -6,7 +6,7 @@
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../../core/events/plan/outline.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
@@ -24,7 +24,7 @@ interface Rereading {
 
 export async function closeReadAgain(rereading: Rereading): Promise<void> {
   const { config, from, close } = rereading;
-  const hasCopies = inputsOf(config).length > 0 && !isMergedDefinition(config) && readsAll(from);
+  const hasCopies = inputsOf(config).length > 0 && !isMergedStream(config) && readsAll(from);
   const copies = new Set<string>();
   await close((letter) => {
     if (isReadAgain(letter, from)) return null;

@@ -26,7 +26,7 @@ import type { RunningPipelines } from '../../lifecycle/running-pipelines.ts';
 import { closeReadAgain } from './counted-letters.ts';
 import type { OtherProcesses, StopRequest } from './other-processes.ts';
 import { planReprocess, type ReprocessPlan } from './plan-reprocess.ts';
-import { emptiedEndOf, Reset, withEnds } from './reset.ts';
+import { emptiedEndOf, PipelineReset, withEnds } from './reset.ts';
 
 const LOOK_MS = 200;
 
@@ -216,14 +216,14 @@ export class Reprocessing {
     try {
       // Otherwise a process that was frozen could still add old results after the ends of the skipped topics.
       for (const { config } of pending.filter((one) => rounds.pendingOf(one.config.storedName)?.skips))
-        await new Reset(config, services).endCommits();
+        await new PipelineReset(config, services).endCommits();
       // A pipeline that this process lacks keeps these ends, because the others may run again before it is reset.
       for (const [name, stored] of after) after.set(name, await withEnds(stored, services));
       for (const { config } of pending) {
         const { name, storedName } = config;
         const store = this.#running.named(name).intake?.store ?? null;
         const { pending: { from = [] } = {}, emptied: _, ...done } = after.get(storedName) ?? { round: FIRST_ROUND };
-        await new Reset(config, services).run(from, store);
+        await new PipelineReset(config, services).run(from, store);
         // No process runs the pipeline now, so no letter of the new round is among them.
         await closeReadAgain({ config, from, services, close: (restOf) => this.#host.closeLetters(name, restOf) });
         after.set(storedName, { ...done, ...(await emptiedEndOf(store, services)) });

@@ -8,7 +8,7 @@
 
 import { type InputPosition, mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../../core/events/plan/outline.ts';
 import { isKeyOfPiece, removalFor } from '../../../../core/events/reprocess/discarded-records.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
@@ -68,7 +68,7 @@ interface ResetServices extends WriterServices {
   readonly rounds: Rounds;
 }
 
-export class Reset {
+export class PipelineReset {
   readonly #config: PipelineConfig;
   readonly #services: ResetServices;
   readonly #check: ZnodeOp & { readonly version: number };
@@ -119,7 +119,7 @@ export class Reset {
     return this.#check;
   }
 
-  /** The merge of a definition skips what the pipeline has read itself, before a deploy made it merge. */
+  /** The merge of a stream skips what the pipeline has read itself, before a deploy made it merge. */
   async #moveEarlierGroup(topic: string, from: readonly InputPosition[]): Promise<void> {
     const { topics, draining } = this.#services;
     const offsets = (await accessTo(topics.named(topic)).offsetsOf?.(this.#config.storedName, draining)) ?? [];
@@ -141,7 +141,7 @@ export class Reset {
   async #moveMerge(from: readonly InputPosition[]): Promise<void> {
     const merged = from.filter(({ topic }) => inputsOf(this.#config).includes(topic));
     const { znodes, seams, draining: signal } = this.#services;
-    if (isMergedDefinition(this.#config)) for (const { topic } of merged) await this.#moveEarlierGroup(topic, from);
+    if (isMergedStream(this.#config)) for (const { topic } of merged) await this.#moveEarlierGroup(topic, from);
     const path = checkpointPath(this.#config.storedName);
     const found: FoundPosition = mergePositionIn(await readCheckpoint({ znodes, path, seams, signal }));
     const own = found.merged.filter(({ topic }) => topic === this.#config.topic);

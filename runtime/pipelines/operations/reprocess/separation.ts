@@ -1,7 +1,7 @@
-/** A definition that no longer needs its merge still reads all partitions in one process, because its state is in one table. A reprocess ends that (E795). */
+/** A stream that no longer needs its merge still reads all partitions in one process, because its state is in one table. A reprocess ends that (E795). */
 
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { isMergedStream } from '../../../../core/events/plan/outline.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { updateJson } from '../../../events/shared/znodes.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
@@ -48,7 +48,7 @@ export async function reprocessSeparately(
 /** The running configuration without the pipeline's merge. Null unless it only goes on merging. */
 function separated({ config, checked, services }: RunningPipelines, name: string): Config | null {
   const own = checked.pipelines.find((one) => one.config.name === name);
-  if (own === undefined || !isMergedDefinition(own.config)) return null;
+  if (own === undefined || !isMergedStream(own.config)) return null;
   const [topic = ''] = inputsOf(own.config);
   const input = config.topics[topic];
   if (input === undefined) return null;

@@ -7,7 +7,7 @@ import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import { OUTPUTS_MAX } from '../../../../core/hooks/operator-host.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
-import window from '../../../../plugins/operators/window/index.ts';
+import window from '../../../../plugins/operators/window.ts';
 import { testTopology } from '../../../../runtime/app/testing.ts';
 import { hostOf } from '../../../../runtime/streams/operators/links.ts';
 import { operatorBench, second } from '../../../support/operator-bench.ts';

@@ -9,7 +9,7 @@ import join from '../../../../plugins/operators/join.ts';
 import lookup from '../../../../plugins/operators/lookup.ts';
 import map from '../../../../plugins/operators/map.ts';
 import sample from '../../../../plugins/operators/sample.ts';
-import window from '../../../../plugins/operators/window/index.ts';
+import window from '../../../../plugins/operators/window.ts';
 import { operatorBench, second } from '../../../support/operator-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';
 

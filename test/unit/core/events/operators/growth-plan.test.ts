@@ -8,7 +8,7 @@ import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
 import dedupe from '../../../../../plugins/operators/dedupe.ts';
 import join from '../../../../../plugins/operators/join.ts';
 import lookup from '../../../../../plugins/operators/lookup.ts';
-import window from '../../../../../plugins/operators/window/index.ts';
+import window from '../../../../../plugins/operators/window.ts';
 import { definePipeline, type Stream } from '../../../../../plugins/streams/index.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { KEYS, OPERATORS, salesOf } from '../../../../support/growing-operators.ts';

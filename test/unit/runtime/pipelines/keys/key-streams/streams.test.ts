@@ -179,7 +179,7 @@ t('a response that nobody reads leaves its chunks in the store, and has them all
   const leaving = new AbortController();
   const { body } = streamResponseOf(new Request('http://localhost/', { signal: leaving.signal }), follow);
   await start({ x: {} });
-  assert.equal([await outcome(), rig.pipelines.keysOf('p').hasStreamReader('a')], ['done', false]);
+  assert.equal([await outcome(), rig.pipelines.keysOf('p').hasChunkReader('a')], ['done', false]);
   const seen: unknown[] = [];
   for await (const bytes of body ?? []) {
     const [, id, json] = /^id: (.*)\ndata: (.*)\n\n$/.exec(Buffer.from(bytes).toString()) ?? [];
@@ -187,7 +187,7 @@ t('a response that nobody reads leaves its chunks in the store, and has them all
     assert.is(JSON.parse(json).id, id);
     if (seen.push(JSON.parse(json).data) > lines.length) leaving.abort();
   }
-  assert.equal([seen, rig.pipelines.keysOf('p').hasStreamReader('a')], [[...lines, 'done'], false]);
+  assert.equal([seen, rig.pipelines.keysOf('p').hasChunkReader('a')], [[...lines, 'done'], false]);
 });
 
 t('a response continues after Last-Event-ID, or else after the query, and ends with the pipeline', async () => {

@@ -1,12 +1,12 @@
 /** What an aggregate is, and how one remembers its values: a few stay in the window's entry, and more are stored as pieces. */
 
-import { hasSets, type Pieces, type Sets } from './pieces.ts';
+import { type AggregatePieces, hasSets, type Sets } from './pieces.ts';
 
 export interface Aggregate {
   /** @param before  null at first */
-  add(before: unknown, value: unknown, timed: { readonly timeMs: number }, pieces: Pieces): unknown;
-  merge(a: unknown, b: unknown, pieces: Pieces): unknown;
-  result(state: unknown, pieces: Pieces): unknown;
+  add(before: unknown, value: unknown, timed: { readonly timeMs: number }, pieces: AggregatePieces): unknown;
+  merge(a: unknown, b: unknown, pieces: AggregatePieces): unknown;
+  result(state: unknown, pieces: AggregatePieces): unknown;
   /** At least the length of the JSON of its result. Only for an aggregate that can say so without walking its whole state. */
   readonly charsMax?: (state: unknown) => number;
 }
@@ -23,22 +23,22 @@ export interface SpillRules<Value, State extends Spilled> {
   readonly isUnique: boolean;
   /** The state without values. @param first  the value that is added next */
   begin(sets: Sets, first: Value): State;
-  add(state: State, value: Value, pieces: Pieces): State;
+  add(state: State, value: Value, pieces: AggregatePieces): State;
   /** Returns all but the sets. */
-  merge(larger: State, smaller: State, pieces: Pieces): State;
+  merge(larger: State, smaller: State, pieces: AggregatePieces): State;
   /** Joins the values that one piece has in two sets. */
   combine(a: unknown, b: unknown): unknown;
   resultOfList(values: readonly Value[]): unknown;
-  result(state: State, pieces: Pieces): unknown;
+  result(state: State, pieces: AggregatePieces): unknown;
 }
 
 export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, State>): Aggregate {
   const isSpilled = hasSets as (stored: unknown) => stored is State;
   // State without a record of its options may be that of another aggregate. This one then begins empty.
   const listOf = (stored: unknown) => (stored as { readonly listed?: readonly Value[] } | null)?.listed ?? [];
-  const compacted = (state: State, pieces: Pieces): State =>
+  const compacted = (state: State, pieces: AggregatePieces): State =>
     state.sets.length === 1 ? state : { ...state, sets: pieces.compact(state.sets, rules.combine) };
-  const addAll = (stored: unknown, values: readonly Value[], pieces: Pieces): unknown => {
+  const addAll = (stored: unknown, values: readonly Value[], pieces: AggregatePieces): unknown => {
     const add = (state: State, value: Value): State => rules.add(state, value, pieces);
     if (isSpilled(stored)) return compacted(values.reduce(add, stored), pieces);
     const all = [...listOf(stored), ...values];

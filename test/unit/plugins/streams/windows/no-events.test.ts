@@ -1,10 +1,10 @@
 /** Event time stands still while no events come. */
 
-import window from '../../../../../plugins/operators/window/index.ts';
+import window from '../../../../../plugins/operators/window.ts';
 import { operatorBench, second } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const t = suite('operators/window without events');
+const t = suite('plugins/streams/windows without events');
 
 t('without idleMs, the last window stays open', async () => {
   const bench = await operatorBench(window, { tumbling: { sizeMs: 10_000 } });

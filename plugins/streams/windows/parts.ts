@@ -11,7 +11,7 @@ import { changeIn, type Layout, Reader, type StoredWindow } from './changes.ts';
 import { OPEN } from './due-windows.ts';
 import { CLOSED, type Entry, entryOf, windowsIn } from './fixed-windows.ts';
 import { movedWindow, originOf, WINDOW_MOVES } from './moves.ts';
-import { Pieces } from './pieces.ts';
+import { AggregatePieces } from './pieces.ts';
 import { ENDS, groupOfSession, idOf, SESSION, type Session } from './sessions.ts';
 import { SEPARATOR } from './windows.ts';
 
@@ -88,7 +88,7 @@ function joinSession(group: Group, part: Session, gapMs: number): void {
 
 /** It counts the early results of all parts, so that no id comes again. */
 function whole({ state, key, reader }: Group, parts: readonly StoredWindow[]): StoredWindow {
-  const pieces = new Pieces(state, key);
+  const pieces = new AggregatePieces(state, key);
   const sum = parts
     .map((part) => reader.takeSum(state, part))
     .reduce((all, one) => mergeAccumulators(reader.rules, all, one, pieces));

@@ -12,7 +12,7 @@ import {
   warnOnce,
 } from 'threadkeeper/plugin';
 import { CLOCK_ENTRY } from '../../../core/events/operators/event-clock.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { roundedUp } from '../../../core/events/time/late-events.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
@@ -234,7 +234,7 @@ export function keyOfRowEntry(name: string): string | null {
   if (name.startsWith(SINCE)) return name.slice(SINCE.length);
   if (name.startsWith(REPLACED)) return JSON.parse(name.slice(REPLACED.length, name.lastIndexOf('"') + 1));
   if (name.startsWith(HISTORY)) return EXPIRIES.restOf(name);
-  return name === DEFINITION_ENTRY ? null : name;
+  return name === STEP_LIST_ENTRY ? null : name;
 }
 
 export function inspectRows(key: string, state: StateStore, max: number): readonly InspectedItem[] {

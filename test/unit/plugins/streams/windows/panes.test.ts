@@ -1,6 +1,6 @@
 import { StateTable } from '../../../../../core/events/operators/state-table.ts';
-import window from '../../../../../plugins/operators/window/index.ts';
-import { groupOfPanes, movedPaneEntry } from '../../../../../plugins/operators/window/pane-names.ts';
+import window from '../../../../../plugins/operators/window.ts';
+import { groupOfPanes, movedPaneEntry } from '../../../../../plugins/streams/windows/pane-names.ts';
 import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import {
   hoppingOptions,
@@ -16,7 +16,7 @@ import { type OperatorBench, operatorBench, second } from '../../../../support/o
 import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const t = suite('plugins/operators/window/panes', { timeoutMs: 120_000 });
+const t = suite('plugins/streams/windows/panes', { timeoutMs: 120_000 });
 
 const MINUTE_MS = 60_000;
 /** A window with `collect` has no panes. */

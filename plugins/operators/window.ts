@@ -56,24 +56,24 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
-import { hasFilledTime } from '../../../core/events/envelope/envelope.ts';
-import { lackingStepsIn } from '../../../core/events/results/set-aside.ts';
+import { hasFilledTime } from '../../core/events/envelope/envelope.ts';
+import { lackingStepsIn } from '../../core/events/results/set-aside.ts';
 import {
   AHEAD_FIELD,
   aheadRulesOf,
   DISCARDED_FIELD,
   partlyLateDiscard,
   setAside,
-} from '../../../core/hooks/keyed-operators.ts';
-import type { ChangeEffects } from '../../../core/hooks/state-definition.ts';
-import { keepsOnlyNumbers } from './aggregates.ts';
-import { hasClosedFirst } from './grids.ts';
-import { faultOf, LAYOUT_EFFECTS, LAYOUT_FIELDS, layoutOf } from './layout.ts';
-import { holdsOf } from './outlook.ts';
-import { joiningParts } from './parts.ts';
-import { eventOf } from './results.ts';
-import { countDue, WINDOW_ENTRIES, Windowing } from './windowing.ts';
-import type { TimedValue, WindowResult } from './windows.ts';
+} from '../../core/hooks/keyed-operators.ts';
+import type { ChangeEffects } from '../../core/hooks/state-definition.ts';
+import { keepsOnlyNumbers } from '../streams/windows/aggregates.ts';
+import { hasClosedFirst } from '../streams/windows/grids.ts';
+import { faultOf, LAYOUT_EFFECTS, LAYOUT_FIELDS, layoutOf } from '../streams/windows/layout.ts';
+import { holdsOf } from '../streams/windows/outlook.ts';
+import { joiningParts } from '../streams/windows/parts.ts';
+import { eventOf } from '../streams/windows/results.ts';
+import { countDue, WINDOW_ENTRIES, Windowing } from '../streams/windows/windowing.ts';
+import type { TimedValue, WindowResult } from '../streams/windows/windows.ts';
 
 const shape = {
   ...LAYOUT_FIELDS,

@@ -17,7 +17,7 @@ import { endsBetween, type Grid, type Hopping } from './grids.ts';
 import { groupOfPanes } from './pane-names.ts';
 import { PaneWindows } from './pane-windows.ts';
 import { type Share, seriesIn } from './panes.ts';
-import { Pieces, release } from './pieces.ts';
+import { AggregatePieces, release } from './pieces.ts';
 import type { WindowCells, Windows } from './window-cells.ts';
 import {
   type Added,
@@ -158,7 +158,7 @@ export class FixedWindows implements Windows {
     }
     if (
       hopping !== null &&
-      this.#panes.add(state, timed, hopping, Math.max(watermarkMs, overMs), new Pieces(state, key))
+      this.#panes.add(state, timed, hopping, Math.max(watermarkMs, overMs), new AggregatePieces(state, key))
     )
       isCounted = true;
     const isMissed = !isCounted && amended.length === 0;
@@ -185,7 +185,7 @@ export class FixedWindows implements Windows {
   #amendKept(state: StateStore, kept: ClosedWindows, late: LateValue): WindowResult | 'unkept' | 'gone' {
     const { timed, place, watermarkMs } = late;
     const { rules } = this.reader;
-    const pieces = new Pieces(state, place.key);
+    const pieces = new AggregatePieces(state, place.key);
     const window = kept.amend(state, place, watermarkMs, (before) => accumulate(rules, before, timed, pieces));
     if (typeof window === 'string') return window;
     const { key, startMs, endMs } = place;
@@ -261,7 +261,7 @@ export class FixedWindows implements Windows {
     const own = entry === undefined ? [] : windowsIn(entry);
     if (shares[0] === undefined) return own;
     const { key, endMs } = shares[0];
-    const pieces = new Pieces(state, key);
+    const pieces = new AggregatePieces(state, key);
     const stored = own.map((window) => {
       const startMs = reader.startOf(window, endMs);
       const sum = read === 'sumOf' ? reader.sumOf(window) : reader.takeSum(state, window);
@@ -330,7 +330,7 @@ export class FixedWindows implements Windows {
   #next(state: StateStore, before: FixedWindow | undefined, { timed, isClosed }: Placed): FixedWindow {
     const { reader } = this;
     const earlier = before === undefined ? null : reader.takeSum(state, before);
-    const sum = accumulate(reader.rules, earlier, timed, new Pieces(state, timed.key));
+    const sum = accumulate(reader.rules, earlier, timed, new AggregatePieces(state, timed.key));
     const revision = before !== undefined && isClosed ? before.revision + 1 : 0;
     return reader.numbered<FixedWindow>({ sum, revision }, before?.early);
   }

@@ -2,11 +2,11 @@
 
 import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
-import window from '../../../../../plugins/operators/window/index.ts';
+import window from '../../../../../plugins/operators/window.ts';
 import { operatorBench, second } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const t = suite('plugins/operators/window (early)');
+const t = suite('plugins/streams/windows (early)');
 
 const MINUTE = { tumbling: { sizeMs: 60_000 } };
 const at = (...times: readonly number[]) => times.map((seconds) => ({ partitionkey: 'ada', time: second(seconds) }));

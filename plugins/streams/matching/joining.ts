@@ -175,7 +175,7 @@ export class Joining<Payload> {
     const dueMs = this.#valuesIn(state).firstMs + withinMs + 1;
     const timeMs = unmatched === 'none' ? Infinity : this.#valuesIn(state).firstAloneMs();
     const pending = { timeMs, fromMs: timeMs };
-    // A definition asks after each event, and one literal is faster than a spread.
+    // A stream asks after each event, and one literal is faster than a spread.
     const { outOfOrderMs, idleMs, newestMs, atMs, freeMs, finalMs } = reading;
     return {
       outOfOrderMs,

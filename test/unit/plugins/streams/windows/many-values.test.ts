@@ -2,14 +2,14 @@
 
 import { StateTable } from '../../../../../core/events/operators/state-table.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
-import window from '../../../../../plugins/operators/window/index.ts';
+import window from '../../../../../plugins/operators/window.ts';
 import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { countReads } from '../../../../support/cell-reads.ts';
 import { type OperatorBench, operatorBench, second } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
-import { type Draw, pick } from '../random-rows.ts';
+import { type Draw, pick } from '../../operators/random-rows.ts';
 
-const t = suite('plugins/operators/window (many values)');
+const t = suite('plugins/streams/windows (many values)');
 
 const MINUTE = { tumbling: { sizeMs: 60_000 } };
 const SESSION = { session: { gapMs: 10_000 }, outOfOrderMs: 600_000 };

@@ -18,12 +18,12 @@ import {
   resultsOf,
 } from './aggregates.ts';
 import { type Grid, type GridOptions, gridOf, hasZonePart, longestMs } from './grids.ts';
-import { Pieces, release } from './pieces.ts';
+import { AggregatePieces, release } from './pieces.ts';
 import { LazyResults, type Results } from './windows.ts';
 
 /** The options that give the state its meaning. */
 export interface Layout extends GridOptions {
-  /** With `time`, which only a definition has, a session's final result has the time of its start. */
+  /** With `time`, which only a stream has, a session's final result has the time of its start. */
   readonly session: { readonly gapMs: number; readonly time?: 'start' } | null;
   readonly by: string | null;
   readonly aggregates: AggregateRules;
@@ -169,7 +169,7 @@ export class Reader {
   }
 
   resultsOf(state: StateStore, key: string, window: StoredWindow): Results {
-    return resultsOf(this.rules, this.sumOf(window), new Pieces(state, key));
+    return resultsOf(this.rules, this.sumOf(window), new AggregatePieces(state, key));
   }
 
   /** Like `resultsOf`, for a window that is still open. */

@@ -6,7 +6,7 @@ import { type InspectedWindow, LazyResults, type WindowResult } from './windows.
 
 const YEAR_10000_MS = 253_402_300_800_000;
 const BOUNDS_MAX = 256;
-/** All keys have the same few windows, but a definition may have several kinds of them. */
+/** All keys have the same few windows, but a stream may have several kinds of them. */
 const BOUND_TEXTS = new Map<number, string>();
 const SPAN_IN_ID = /@([-+\d]+T[\d:.]+Z)\/([-+\d]+T[\d:.]+Z)(?:~(e?)(\d+))?[^@]*$/;
 

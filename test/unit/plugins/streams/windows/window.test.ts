@@ -1,13 +1,13 @@
 import { NO_STATE } from '../../../../../core/events/operators/state-table.ts';
 import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
-import { type Accumulator, accumulate, listOf, resultsOf } from '../../../../../plugins/operators/window/aggregates.ts';
-import window from '../../../../../plugins/operators/window/index.ts';
-import { Pieces } from '../../../../../plugins/operators/window/pieces.ts';
+import window from '../../../../../plugins/operators/window.ts';
+import { type Accumulator, accumulate, listOf, resultsOf } from '../../../../../plugins/streams/windows/aggregates.ts';
+import { AggregatePieces } from '../../../../../plugins/streams/windows/pieces.ts';
 import { operatorBench, second } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const windows = suite('plugins/operators/window');
+const windows = suite('plugins/streams/windows');
 
 const SUM = { total: { by: 'sum', of: 'data' }, count: { by: 'count' } };
 
@@ -177,7 +177,7 @@ windows('take gives a part of the extreme event, whatever the order of arrival',
 windows('an open window keeps its extreme value if a deploy adds or removes take', () => {
   const rules = (take: string | null) => ({ top: { by: 'max', of: 'data', take, max: 1, p: null } }) as const;
   const partsOf = (data: number) => (name: string) => (name === 'id' ? `e${data}` : data);
-  const pieces = new Pieces(NO_STATE, '');
+  const pieces = new AggregatePieces(NO_STATE, '');
   const add = (take: string | null, sum: Accumulator | null, value: number, timeMs: number) =>
     accumulate(listOf(rules(take)), sum, { key: '', timeMs, id: '', part: partsOf(value) }, pieces);
   const result = (before: string | null, after: string | null, value: number) =>

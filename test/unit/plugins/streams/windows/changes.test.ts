@@ -2,14 +2,14 @@
 
 import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
-import window from '../../../../../plugins/operators/window/index.ts';
+import window from '../../../../../plugins/operators/window.ts';
 import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { operatorBench, second } from '../../../../support/operator-bench.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { faultOf, type Sale, type WindowOptions } from '../../../../support/window-truth.ts';
 
-const t = suite('plugins/operators/window: changes');
+const t = suite('plugins/streams/windows: changes');
 
 const KINDS = [
   { tumbling: { sizeMs: 10_000 } },

@@ -1,14 +1,14 @@
 /** Months, and time zones that come from the events. */
 
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
-import window from '../../../../../plugins/operators/window/index.ts';
-import { byZoneAt, ZONES_MAX } from '../../../../../plugins/operators/window/zones.ts';
+import window from '../../../../../plugins/operators/window.ts';
+import { byZoneAt, ZONES_MAX } from '../../../../../plugins/streams/windows/zones.ts';
 import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { operatorBench } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
-import { pick } from '../random-rows.ts';
+import { pick } from '../../operators/random-rows.ts';
 
-const t = suite('plugins/operators/window (calendar)');
+const t = suite('plugins/streams/windows (calendar)');
 
 const FROM_EVENT = { timezone: { part: 'data.zone' } };
 const at = (time: string, zone?: unknown) => ({ partitionkey: 'ada', time, data: { zone } });

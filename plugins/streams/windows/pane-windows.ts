@@ -5,7 +5,7 @@ import { type Accumulator, accumulate, mergeAccumulators, type NamedRule } from 
 import type { Layout, Reader } from './changes.ts';
 import { firstWindowAfter, type Hopping, lastWindowAround } from './grids.ts';
 import { type Chunk, type Pane, type Share, seriesFor } from './panes.ts';
-import type { Pieces } from './pieces.ts';
+import type { AggregatePieces } from './pieces.ts';
 import type { TimedValue } from './windows.ts';
 
 /** Merging their states gives what adding each event gives. `collect` goes by arrival, and a merge uses up the pieces of the others. */
@@ -29,7 +29,7 @@ export class PaneWindows {
   }
 
   /** Counts an event in those of its windows that end after `closedMs`. @returns whether there are any */
-  add(state: StateStore, timed: TimedValue, hopping: Hopping, closedMs: number, pieces: Pieces): boolean {
+  add(state: StateStore, timed: TimedValue, hopping: Hopping, closedMs: number, pieces: AggregatePieces): boolean {
     const first = firstWindowAfter(hopping, Math.max(timed.timeMs, closedMs));
     const last = lastWindowAround(hopping, timed.timeMs);
     if (!(first <= last)) return false;
@@ -41,7 +41,7 @@ export class PaneWindows {
   }
 
   /** An aggregate with a new `by` begins empty. */
-  sumOf({ series, chunks, window }: Share, pieces: Pieces): Accumulator {
+  sumOf({ series, chunks, window }: Share, pieces: AggregatePieces): Accumulator {
     const rules = this.#rulesFor(series.options.kinds);
     const merge = (earlier: Accumulator, later: Accumulator) => mergeAccumulators(rules, earlier, later, pieces);
     const sumOf = (panes: Chunk): Accumulator => panes.reduce((sum, pane) => merge(sum, pane[2]), {});

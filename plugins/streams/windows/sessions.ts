@@ -13,7 +13,7 @@ import { DUE_MAX, TimeIndex, type Timer } from '../../../core/events/operators/t
 import { invariant } from '../../../core/kit/assert.ts';
 import { accumulate, mergeAccumulators } from './aggregates.ts';
 import type { Reader, StoredWindow } from './changes.ts';
-import { Pieces, release } from './pieces.ts';
+import { AggregatePieces, release } from './pieces.ts';
 import type { WindowCells, Windows } from './window-cells.ts';
 import {
   type Added,
@@ -103,7 +103,7 @@ export class SessionWindows implements Windows {
     return session;
   }
 
-  #sumWith(before: Session | undefined, timed: TimedValue, pieces: Pieces): Session['sum'] {
+  #sumWith(before: Session | undefined, timed: TimedValue, pieces: AggregatePieces): Session['sum'] {
     const { rules } = this.reader;
     if (before === undefined || !this.#mergesValues) return accumulate(rules, before?.sum ?? null, timed, pieces);
     return mergeAccumulators(rules, before.sum, accumulate(rules, null, timed, pieces), pieces);
@@ -128,7 +128,7 @@ export class SessionWindows implements Windows {
     const touched = around.filter(({ lastMs }) => lastMs + this.#gapMs > watermarkMs);
     // On its own it would be a session that is already over.
     if (touched.length === 0 && timeMs + this.#gapMs <= watermarkMs) return { isLate: true, amended: [], early: [] };
-    const sum = accumulate(this.reader.rules, null, timed, new Pieces(state, key));
+    const sum = accumulate(this.reader.rules, null, timed, new AggregatePieces(state, key));
     // These are only still here because much was due at once. The result must not depend on that.
     const amended = around.filter((session) => !touched.includes(session)).map((over) => this.#end(state, key, over));
     const own = this.reader.numbered<Session>({ startMs: timeMs, lastMs: timeMs, sum });
@@ -201,7 +201,7 @@ export class SessionWindows implements Windows {
     return {
       startMs: Math.min(stored.startMs, whole.startMs),
       lastMs: Math.max(stored.lastMs, whole.lastMs),
-      sum: mergeAccumulators(reader.rules, reader.takeSum(state, stored), whole.sum, new Pieces(state, key)),
+      sum: mergeAccumulators(reader.rules, reader.takeSum(state, stored), whole.sum, new AggregatePieces(state, key)),
       ...(early > 0 && { early }),
     };
   }

@@ -12,7 +12,7 @@ import { asNumber } from '../../../core/events/envelope/parts.ts';
 import { LISTS_BYTES_MAX } from '../../../core/events/state/kept-values.ts';
 import { DISTINCT, distinctPiece } from './distinct.ts';
 import { percentile } from './percentile.ts';
-import type { Pieces } from './pieces.ts';
+import type { AggregatePieces } from './pieces.ts';
 import type { Aggregate } from './spilling.ts';
 import type { TimedValue } from './windows.ts';
 
@@ -43,7 +43,7 @@ export const aggregateField: typeof ruleField = {
 };
 export type { Aggregate };
 
-/** Under this key, a rule brings its own aggregate, as `reduce` of a definition does. A symbol is neither stored nor compared. */
+/** Under this key, a rule brings its own aggregate, as `reduce` of a stream does. A symbol is neither stored nor compared. */
 export const OWN_AGGREGATE = Symbol('own aggregate');
 export type AggregateRule = ValuesOf<typeof shape> & { readonly [OWN_AGGREGATE]?: Aggregate };
 export type AggregateRules = Readonly<Record<string, AggregateRule>>;
@@ -189,7 +189,7 @@ export function listOf(rules: AggregateRules): readonly NamedRule[] {
 
 const NEED_NUMBERS = new Set<AggregateRule['by']>(['sum', 'min', 'max', 'mean', 'percentile']);
 
-/** Only a definition has `top`. */
+/** Only a stream has `top`. */
 const WITH_PIECES = new Set(['distinct', 'percentile', 'top']);
 
 /** Whether no object of an event's data gets into the state. */
@@ -219,7 +219,7 @@ export function accumulate(
   rules: readonly NamedRule[],
   before: Accumulator | null,
   timed: TimedValue,
-  pieces: Pieces,
+  pieces: AggregatePieces,
 ): Accumulator {
   const after: Record<string, unknown> = {};
   for (let at = 0; at < rules.length; at += 1) {
@@ -254,7 +254,7 @@ export function mergeAccumulators(
   rules: readonly NamedRule[],
   a: Accumulator,
   b: Accumulator,
-  pieces: Pieces,
+  pieces: AggregatePieces,
 ): Accumulator {
   const merged: Record<string, unknown> = {};
   for (const { name, rule, aggregate } of rules) {
@@ -271,7 +271,7 @@ function ownState(sum: Accumulator, name: string): unknown {
 export function resultsOf(
   rules: readonly NamedRule[],
   state: Accumulator,
-  pieces: Pieces,
+  pieces: AggregatePieces,
 ): Readonly<Record<string, unknown>> {
   const results: Record<string, unknown> = {};
   for (const { name, rule, aggregate } of rules) results[name] = aggregate.result(stateFor(rule, state[name]), pieces);

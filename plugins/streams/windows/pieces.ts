@@ -27,7 +27,7 @@ const MOVE_MAX = DUE_MAX / 2;
 const SETS = NamedRows.opener(PIECE, '<row>\0<name>\0<tail>');
 
 /** The pieces of one group. A piece's name must not contain `SEPARATOR`. */
-export class Pieces {
+export class AggregatePieces {
   readonly key: string;
   readonly #state: StateStore;
   /** Most windows have no pieces. */
@@ -38,8 +38,8 @@ export class Pieces {
     this.key = key;
   }
 
-  ofKey(key: string): Pieces {
-    const other = new Pieces(this.#state, key);
+  ofKey(key: string): AggregatePieces {
+    const other = new AggregatePieces(this.#state, key);
     other.#sets = this.#sets;
     return other;
   }

@@ -3,14 +3,14 @@
 import type { StateStore } from 'threadkeeper/plugin';
 import type { Cell, CellStore } from '../../../core/events/operators/cells.ts';
 import { CLOCK_ENTRY } from '../../../core/events/operators/event-clock.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { FirstKey } from '../../../core/events/operators/state-store.ts';
 import type { Timer } from '../../../core/events/operators/time-index.ts';
 import { CHANGE_ENTRY, type Reader, type StoredWindow } from './changes.ts';
 import { NOTES_ENTRY } from './closed-windows.ts';
 import { OPEN } from './due-windows.ts';
 import { firstSeries } from './pane-names.ts';
-import { firstReleased, Pieces } from './pieces.ts';
+import { AggregatePieces, firstReleased } from './pieces.ts';
 import type { Added, Closing, InspectedWindow, Span, TimedValue, WindowResult } from './windows.ts';
 
 const NO_SPAN: Span = { startMs: 0, endMs: 0 };
@@ -28,18 +28,18 @@ export class WindowCells {
   #steady: { readonly owner: object; readonly options: unknown; readonly notes: unknown } | null = null;
   #series: FirstKey;
   #released: FirstKey;
-  #pieces: Pieces;
+  #pieces: AggregatePieces;
 
   constructor(state: CellStore) {
     this.state = state;
     this.open = OPEN.in(state);
     this.clock = state.cell(CLOCK_ENTRY);
-    this.#options = state.cell(DEFINITION_ENTRY);
+    this.#options = state.cell(STEP_LIST_ENTRY);
     this.#change = state.cell(CHANGE_ENTRY);
     this.#notes = state.cell(NOTES_ENTRY);
     this.#series = firstSeries(state);
     this.#released = firstReleased(state);
-    this.#pieces = new Pieces(state, '');
+    this.#pieces = new AggregatePieces(state, '');
   }
 
   /** Whether the state has recorded this owner's options, and no change of them is open. */
@@ -73,7 +73,7 @@ export class WindowCells {
     return this.#released.key !== undefined;
   }
 
-  piecesOf(key: string): Pieces {
+  piecesOf(key: string): AggregatePieces {
     if (this.#pieces.key !== key) this.#pieces = this.#pieces.ofKey(key);
     return this.#pieces;
   }

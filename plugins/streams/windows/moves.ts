@@ -1,7 +1,7 @@
 /** How windows move to other partitions when their topic grows. Each partition numbers its sets and series itself, so those get new ids. */
 
 import { adoptEntry, type EntryMoves, type MovedEntry } from '../../../core/events/operators/moved-entries.ts';
-import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { CHANGE_ENTRY, type StoredWindow } from './changes.ts';
 import { adoptNotes, LISTED_ENTRY, NOTES_ENTRY } from './closed-windows.ts';
 import { movedPaneEntry } from './pane-names.ts';
@@ -21,7 +21,7 @@ export const WINDOW_MOVES: EntryMoves = {
       state,
     );
   },
-  isLayout: (name) => name === CHANGE_ENTRY || name === DEFINITION_ENTRY,
+  isLayout: (name) => name === CHANGE_ENTRY || name === STEP_LIST_ENTRY,
 };
 
 export function originOf({ growth, partition }: MovedEntry): string {
