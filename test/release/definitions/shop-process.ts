@@ -17,6 +17,8 @@ export interface ShopOptions extends Omit<AppOptions, 'config'> {
   readonly names?: Partial<Record<Table, string>>;
   /** It kills itself when a conversion begins any other step than these. Default: it survives all. */
   readonly survives?: readonly string[];
+  /** It kills itself while any other kind of step splits its groups of the last release. Only for this build. */
+  readonly survivesSplits?: readonly string[];
   /** It kills itself when it logs this. */
   readonly killedAt?: string;
   /** Default: the shop. */

@@ -8,7 +8,7 @@ import { definitionsOf } from './shop.ts';
 import { waitingDefinitionsOf } from './waiting.ts';
 
 const [root = '', json = ''] = process.argv.slice(2);
-const { names, survives, killedAt, app: which = 'shop', ...options } = JSON.parse(json);
+const { names, survives, killedAt, survivesSplits, app: which = 'shop', ...options } = JSON.parse(json);
 const { defineApp } = await importEntry<typeof import('threadkeeper')>(root, '.');
 
 function log(level: string, text: string): void {
@@ -30,6 +30,21 @@ async function partsOf(): Promise<object> {
   return { handlers, config: { ...options.config, pipelines } };
 }
 
+/** A split deletes its group. At the second one of a step, the first may be on its way to a commit. */
+async function dieAtSplits(): Promise<void> {
+  const { StateTable } = await import('../../../core/events/operators/state-table.ts');
+  const { SHARED } = await import('../../../core/events/operators/shared-entries.ts');
+  const remove = StateTable.prototype.delete;
+  const splitting = new Set<string>();
+  StateTable.prototype.delete = function (name) {
+    const kind = name.includes(SHARED) ? name.slice(0, name.indexOf(':')) : null;
+    if (kind !== null && splitting.has(kind) && !survivesSplits.includes(kind)) killAt(kind);
+    if (kind !== null) splitting.add(kind);
+    return remove.call(this, name);
+  };
+}
+
+if (survivesSplits !== undefined) await dieAtSplits();
 const app = defineApp({ signals: false, env: {}, log, ...options, ...(await partsOf()) });
 
 process.on('message', ({ id, call, args }: { id: number; call: string; args: unknown[] }) => {

@@ -48,13 +48,16 @@ class Story {
   }
 
   /** Starts this build until it has survived each step of the upgrade and of a conversion, each of which kills it once. */
-  async startThroughKills(): Promise<ShopProcess> {
-    const survives: string[] = [];
+  async startThroughKills(
+    kills: 'survives' | 'survivesSplits' = 'survives',
+    survives: string[] = [],
+  ): Promise<ShopProcess> {
     for (;;) {
       try {
-        const shop = await this.start(THIS_CHECKOUT, { survives });
+        const shop = await this.start(THIS_CHECKOUT, { [kills]: survives });
+        if (kills === 'survivesSplits') for (const name of PIPELINES) await shop.call('resume', name);
         await catchUp(shop);
-        assert.ok(survives.length > 0, 'the upgrade has logged no step');
+        assert.ok(survives.length > 0, 'nothing has killed it');
         return shop;
       } catch (error) {
         const step = /^killed at (.*)$/m.exec(String(error))?.[1];
@@ -94,9 +97,13 @@ async function catchUp(shop: ShopProcess): Promise<void> {
 /** The order of a merge depends on timing, unless all its events are stored. */
 async function publish(shop: ShopProcess, round: number): Promise<void> {
   await shop.call('pause', MERGING);
+  await store(shop, round);
+  await shop.call('resume', MERGING);
+}
+
+async function store(shop: ShopProcess, round: number): Promise<void> {
   await shop.call('publish', 'prices', pricesOf(round));
   for (const topic of ['sales', 'spread']) await shop.call('publish', topic, salesOf(round));
-  await shop.call('resume', MERGING);
 }
 
 async function playAlone(): Promise<Seen> {
@@ -129,6 +136,30 @@ export async function checkUpgrade(place: Place, ending: (typeof ENDINGS)[number
   const second = await story.start(THIS_CHECKOUT);
   await story.noteTables(second, 2);
   await story.finish(second);
+  assert.is(differences(wanted, story.seen).join('\n'), '');
+}
+
+/** The last release leaves groups of waiting values, and a backlog that splits them. */
+export async function checkKilledSplits(place: Place): Promise<void> {
+  expected ??= playAlone();
+  const wanted = await expected;
+  await using story = new Story(place);
+  const old = await story.start(RELEASE);
+  await publish(old, 0);
+  await catchUp(old);
+  for (const name of PIPELINES) await old.call('pause', name);
+  await store(old, 1);
+  await old.stop();
+
+  const kinds: string[] = [];
+  await (await story.startThroughKills('survivesSplits', kinds)).stop();
+  // `lookup` has the same groups as `process`, and may have only one.
+  assert.ok(kinds.includes('join') && kinds.includes('process'), `it was killed only in ${kinds}`);
+  const shop = await story.start(THIS_CHECKOUT);
+  await story.noteTables(shop, 1);
+  await publish(shop, 2);
+  await story.noteTables(shop, 2);
+  await story.finish(shop);
   assert.is(differences(wanted, story.seen).join('\n'), '');
 }
 

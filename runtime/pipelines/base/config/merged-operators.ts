@@ -69,10 +69,11 @@ function remedyFor({ generator, propagator }: PipelineConfig, by: string | null)
 
 /** Whether the pipeline's generator declares that part as its events' key, and no earlier operator may change it. */
 function sharesKey({ generator, operators }: PipelineConfig, { at, by }: Meeting): boolean {
-  const { keyedBy } = flowOf(generator);
-  if (keyedBy == null || operators.slice(0, at).some((step) => flowOf(step).reshapes)) return false;
+  const { keyedBy, merges } = flowOf(generator);
+  const keys = merges?.map(({ key }) => key) ?? [keyedBy];
+  if (operators.slice(0, at).some((step) => flowOf(step).reshapes)) return false;
   // `replay` names its key as a column of the data.
-  return by === keyedBy || by === `data.${keyedBy}`;
+  return keys.every((key) => key != null && (by === key || by === `data.${key}`));
 }
 
 /** @param input  the pipeline's topic */
