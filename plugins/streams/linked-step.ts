@@ -17,6 +17,7 @@ import {
 import type { Cell } from '../../core/events/operators/cells.ts';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
 import type { StepCounts } from '../../core/events/operators/step-counts.ts';
+import type { KeptValue } from '../../core/events/state/kept-values.ts';
 import type { Discarded } from '../../core/hooks/keyed-operators.ts';
 import { OperatorError } from '../../core/hooks/operator-host.ts';
 import { DefinitionStepError } from '../../core/hooks/step-error.ts';
@@ -68,6 +69,7 @@ interface StepRun extends Pick<StepNode, 'isErased'> {
   hasResults: boolean;
   look(): number;
   add(output: OperatorOutput): void;
+  keep(kept: KeptValue): void;
   setAside(node: Node, refused: Refused, side: number): void;
   takesNoResult(): boolean;
   checkChanges(): void;
@@ -316,6 +318,13 @@ export class LinkedStep implements StepNode {
     const counts = this.#counts;
     if (output.discard === undefined && output.failure === undefined)
       counts.log[counts.length++] = 2 * this.node.at + 1;
+  }
+
+  keep(kept: KeptValue): void {
+    this.given += 1;
+    this.#run.keep(kept);
+    const counts = this.#counts;
+    counts.log[counts.length++] = 2 * this.node.at + 1;
   }
 
   /** A value whose time was filled in is never late: it gets the step's time (E598). So does a pair that it has completed. */

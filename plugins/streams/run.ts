@@ -12,6 +12,7 @@ import type { OperatorOutput, OperatorScope } from 'threadkeeper/plugin';
 import { originalOf } from '../../core/compat/merged-copies.ts';
 import { DUE_MAX } from '../../core/events/operators/time-index.ts';
 import type { Cause } from '../../core/events/records/cause.ts';
+import type { KeptValue } from '../../core/events/state/kept-values.ts';
 import type { Node } from './graph.ts';
 import { eventOf } from './item.ts';
 import { shown } from './leaving.ts';
@@ -23,6 +24,9 @@ import type { Refused, StepNode, StepState } from './step.ts';
 const CHANGES_MAX = 4000;
 /** Once its outputs and changes add up to this, an event or tick takes no more results. */
 const CHANGES_ENOUGH = 1000;
+
+/** Every output needs an event. For a kept value, nothing reads it. */
+const NO_EVENT = { specversion: '1.0', id: 'kept', source: '/', type: 'kept' } as const;
 
 export class Run {
   readonly parts: StreamParts;
@@ -55,6 +59,9 @@ export class Run {
   /** The discards among the outputs that become dead letters. Null if there are none. */
   refusals: Map<OperatorOutput, Refusal> | null = null;
   #changedBefore = 0;
+  /** The outputs of records are read at once, so all use the same array, and the same objects for their kept values. */
+  readonly #recordOutputs: OperatorOutput[] = [];
+  readonly #keptOutputs: { event: typeof NO_EVENT; topic: null; kept: KeptValue }[] = [];
 
   /** @param states  of the steps that have one @param table  for the others */
   constructor(parts: StreamParts, states: readonly StepState[], table: StepState) {
@@ -76,12 +83,14 @@ export class Run {
     return this.steps[at] as LinkedStep;
   }
 
-  /** @param watermarkMs  the stream's time so far */
-  begin(scope: OperatorScope, watermarkMs: number): void {
+  /** @param watermarkMs  the stream's time so far @param isRecord  see `Operator.read` */
+  begin(scope: OperatorScope, watermarkMs: number, isRecord = false): void {
     const { steps } = this;
     const { partition, nowMs } = scope;
     this.scope = scope;
-    this.outputs = [];
+    this.outputs = isRecord ? this.#recordOutputs : [];
+    // Setting the length would give up the array's room.
+    while (this.outputs.length > 0) this.outputs.pop();
     this.watermarkMs = watermarkMs;
     this.firstWatermarkMs = watermarkMs;
     this.clockMs = -Infinity;
@@ -109,11 +118,17 @@ export class Run {
 
   /** The output leaves the steps: an event for a topic, a kept value, a discard or a failure. */
   add(output: OperatorOutput): void {
-    const { length } = this.outputs;
-    if (length >= CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
-    // Most events have one output, and an array that grows takes room for many.
-    if (length === 0) this.outputs = [output];
-    else this.outputs.push(output);
+    if (this.outputs.length >= CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
+    this.outputs.push(output);
+  }
+
+  keep(kept: KeptValue): void {
+    const { outputs } = this;
+    const isReused = outputs === this.#recordOutputs && outputs.length <= this.#keptOutputs.length;
+    const output = (isReused && this.#keptOutputs[outputs.length]) || { event: NO_EVENT, topic: null, kept };
+    output.kept = kept;
+    if (isReused) this.#keptOutputs[outputs.length] = output;
+    this.add(output);
   }
 
   setAside(node: Node, { item, discard, discarded, isPartly }: Refused, side: number): void {

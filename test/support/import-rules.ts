@@ -176,6 +176,7 @@ const OF_OPERATORS = [
   'core/hooks/state-definition.ts',
   'core/kit/assert.ts',
   'core/kit/iso-time.ts',
+  'core/kit/shared-numbers.ts',
 ];
 
 /** A definition is one operator that runs others, so it needs more of the engine than they do. */

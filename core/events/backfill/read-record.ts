@@ -161,12 +161,16 @@ function withSource(record: ReadRecord, source: ReadSource): ReadRecord {
 function withOneLess(spans: readonly ReadSpan[]): readonly ReadSpan[] {
   const newestMs = (spans.at(-1) as ReadSpan)[1];
   const highest = spans.reduce((most, span) => Math.max(most, span[2]), 0);
-  let [best, leastCost] = [0, Infinity];
+  let best = 0;
+  let leastCost = Infinity;
   for (let at = 0; at + 1 < spans.length; at += 1) {
-    const [one, next] = [spans[at] as ReadSpan, spans[at + 1] as ReadSpan];
+    const one = spans[at] as ReadSpan;
+    const next = spans[at + 1] as ReadSpan;
     const ofTime = (next[1] - one[0]) / (newestMs - one[0]);
     const cost = ofTime + Math.abs(next[2] - one[2]) / (highest - Math.min(one[2], next[2]) + 1);
-    if (cost < leastCost) [best, leastCost] = [at, cost];
+    if (!(cost < leastCost)) continue;
+    best = at;
+    leastCost = cost;
   }
   return spans.toSpliced(best, 2, hullOf(spans[best] as ReadSpan, spans[best + 1] as ReadSpan));
 }

@@ -6,7 +6,10 @@
  * when somebody could ask for that, or when its batch ends. So one that comes and goes in between costs little more than its object.
  */
 
+import { shareNumbers } from '../../kit/shared-numbers.ts';
 import type { FirstKey, StateStore } from './state-store.ts';
+
+const [LISTED, STORED, PINNED] = [1, 2, 4];
 
 /**
  * A handle is valid while its cell has a value. Once it is deleted or evicted, look it up again. Only a pinned cell is always valid.
@@ -29,14 +32,10 @@ export class Cell<Value = unknown> {
   declare wasAbsent: boolean;
   /** Whether `bytes` is a guess, or that of an earlier value. */
   declare isUnmeasured: boolean;
-  /** Whether the sorted keys have its name. */
-  declare isListed: boolean;
-  /** Whether the copy has its name. */
-  declare isStored: boolean;
   /** Since `evict` last came by. */
   declare isUsed: boolean;
-  /** It never leaves memory, even without a value. */
-  declare isPinned: boolean;
+  /** What only concerns a cell with a name shares one field. */
+  declare private flags: number;
 
   constructor(family: Family) {
     this.value = undefined;
@@ -50,10 +49,35 @@ export class Cell<Value = unknown> {
     this.changedIn = 0;
     this.wasAbsent = true;
     this.isUnmeasured = false;
-    this.isListed = false;
-    this.isStored = false;
     this.isUsed = false;
-    this.isPinned = false;
+    this.flags = 0;
+  }
+
+  /** Whether the sorted keys have its name. */
+  get isListed(): boolean {
+    return (this.flags & LISTED) !== 0;
+  }
+
+  set isListed(is: boolean) {
+    this.flags = is ? this.flags | LISTED : this.flags & ~LISTED;
+  }
+
+  /** Whether the copy has its name. */
+  get isStored(): boolean {
+    return (this.flags & STORED) !== 0;
+  }
+
+  set isStored(is: boolean) {
+    this.flags = is ? this.flags | STORED : this.flags & ~STORED;
+  }
+
+  /** It never leaves memory, even without a value. */
+  get isPinned(): boolean {
+    return (this.flags & PINNED) !== 0;
+  }
+
+  set isPinned(is: boolean) {
+    this.flags = is ? this.flags | PINNED : this.flags & ~PINNED;
   }
 
   /** @param value  undefined deletes it @throws StateFullError, and changes nothing then */
@@ -72,6 +96,8 @@ export class Cell<Value = unknown> {
     this.isUnmeasured = true;
   }
 }
+
+shareNumbers(new Cell(null as never), 'timeMs');
 
 /** The entries of one step (table-parts.ts). */
 export class TablePart {

@@ -77,7 +77,8 @@ function fullEntry({ source, time }: RecordStamp, id: string, partitionkey: stri
 }
 
 function join(joined: Map<string, TableChange>, changes: readonly TableChange[]): void {
-  for (const change of changes) {
+  for (let at = 0; at < changes.length; at += 1) {
+    const change = changes[at] as TableChange;
     const { key, value } = change;
     const { isNew } = joined.get(key) ?? change;
     if (isNew && value === undefined) joined.delete(key);

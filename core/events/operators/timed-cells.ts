@@ -6,6 +6,8 @@
 import { Cell, Family } from './cells.ts';
 
 const CHUNK_MAX = 256;
+/** The first cell gets a chunk of its own, so nothing is added to this one. */
+const NO_CELLS: Cell[] = [];
 
 export class TimedCells {
   first: Cell | undefined = undefined;
@@ -13,7 +15,7 @@ export class TimedCells {
   latestMs = -Infinity;
   size = 0;
   /** No chunk is empty, unless it is the only one. */
-  readonly #chunks: Cell[][] = [[]];
+  readonly #chunks: Cell[][] = [NO_CELLS];
   /** The chunk of the last `#search`. */
   #at = 0;
 

@@ -44,7 +44,7 @@ export class MergeQueue<Stored extends { readonly offset: number; readonly bytes
   /** Adds the next piece. @param timesMs  when each of the events is due */
   fill(events: readonly Stored[], timesMs: readonly number[], readTo: number): void {
     this.#readTo = readTo;
-    for (const { bytes = 0 } of events) this.bytes += bytes;
+    for (let at = 0; at < events.length; at += 1) this.bytes += events[at]?.bytes ?? 0;
     if (this.isEmpty) this.#beginWith(events, timesMs);
     else this.#beginWith(this.#piece.slice(this.#at).concat(events), this.#timesMs.slice(this.#at).concat(timesMs));
   }

@@ -114,11 +114,9 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
   const failsAsBytes = bytesGuard(setup);
   const place = `${context.pipeline}/${name}`;
   const plainTopics = plainTopicsOf(setup);
-  // Every output needs an event. For a kept value, nothing reads it.
-  const { cause: event } = ownItem(context, 'kept', { value: null, key: '', timeMs: 0, id: name });
   const expire = (node: StepNode, { key, atMs, rankMs }: Expiry, change?: HistoryChange): void => {
     const item = ownItem(context, 'expiry', { value: null, key, timeMs: atMs, id: `${key}@${atMs}` }, rankMs);
-    node.leave({ event, topic: null, kept: new KeptItem(table, item, null, place, change) });
+    node.keep(new KeptItem(table, item, null, place, change));
   };
   const push = (item: Item, node: StepNode): void => {
     if (item.key === '') return node.refuse(withoutKey(item, discarded));
@@ -126,25 +124,25 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     times?.put(node.state, item.key, null, item.timeMs);
     // `scan` has already checked a total that it lends.
     const { lent } = item;
-    if (lent !== undefined) return node.leave({ event, topic: null, kept: keptDraft(table, item, lent, place) });
+    if (lent !== undefined) return node.keep(keptDraft(table, item, lent, place));
     const value = storable(item.value, 'the value');
     const mayLack = plainTopics !== null && (node.state.limits.lacked ?? node.state.outdatedMs) !== undefined;
     const own = mayLack ? markedIfReplaced(item, plainTopics, node.state) : item;
     earlier?.add(withValue(own, value), node.state);
     const kept = new KeptItem(table, own, value, place, history?.add(item.key, spanOf(item), node));
-    node.leave({ event, topic: null, kept });
+    node.keep(kept);
   };
   const drop = ({ item, fromMs }: Drop, node: StepNode): void => {
     if (fromMs === -Infinity) return push(item, node);
     const removal = new KeptItem(table, item, item.value, place, history?.add(item.key, spanOf(item), node));
     Object.assign(removal, { fromMs, earlier: earlier?.remove(item, node) });
-    node.leave({ event, topic: null, kept: removal });
+    node.keep(removal);
   };
   const pushLazy = (result: LazyResult, node: StepNode): void => {
     const { key, timeMs, window } = result;
     times?.put(node.state, key, null, timeMs);
     const change = window === null ? undefined : history?.addEarly(key, window, node);
-    node.leave({ event, topic: null, kept: result.keptIn(table, place, change) });
+    node.keep(result.keptIn(table, place, change));
   };
   const ofTimes = times?.members('time of the kept value');
   return {

@@ -2,6 +2,7 @@
 
 import type { CloudEvent } from 'threadkeeper/plugin';
 import type { HistoryChange, KeptValue } from '../../../core/events/state/kept-values.ts';
+import { shareNumbers } from '../../../core/kit/shared-numbers.ts';
 import { type Item, withOwnValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
 import type { LazyResult, Result } from '../step.ts';
@@ -69,6 +70,8 @@ export class KeptResult<Source, Detail> implements LazyResult, KeptValue {
     return lastingLetterOf(withOwnValue(this.build().item), this.place);
   }
 }
+
+shareNumbers(new KeptResult({ key: '', timeMs: 0 }, null, 0, null as never, null, null), 'timeMs', 'rankMs');
 
 /** Drops `expiresat`. The state already includes the event, so a redrive must keep the value even after the event has expired. */
 export function lastingLetterOf(item: Item, place: string): CloudEvent {

@@ -191,7 +191,7 @@ export class SessionWindows implements Windows {
       cells = rows.between(key, fromMs, toMs);
     }
     if (cells.length <= 1 && (cells[0]?.value?.lastMs ?? Infinity) > afterMs) return cells;
-    return cells.filter(({ value }) => (value as Session).lastMs > afterMs);
+    return lastingPast(cells, afterMs);
   }
 
   /** @param whole  is already under the current options */
@@ -238,6 +238,11 @@ export class SessionWindows implements Windows {
     ends.find(session.lastMs + this.#gapMs, cell?.tail || idOf(key, session.startMs))?.set(undefined);
     if (session.isByStart) starts.find(session.startMs, key)?.set(undefined);
   }
+}
+
+/** A closure in its caller would cost each value a context. */
+function lastingPast(cells: readonly Cell<Session>[], afterMs: number): readonly Cell<Session>[] {
+  return cells.filter(({ value }) => (value as Session).lastMs > afterMs);
 }
 
 /** Both ends count. */

@@ -93,7 +93,7 @@ export class Reading {
     for (const delivery of deliveriesOf(events, this.ledger.next, place)) this.#waiting.push(delivery);
     this.ledger.add(events, read);
     let bytes = 0;
-    for (const { stored } of events) bytes += stored.bytes ?? 0;
+    for (let at = 0; at < events.length; at += 1) bytes += events[at]?.stored.bytes ?? 0;
     this.#bytes += bytes;
     const last = events.at(-1);
     if (last === undefined) return this.stored.saveSoon();

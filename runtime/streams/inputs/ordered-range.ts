@@ -80,12 +80,12 @@ export function rangeOf(
 ): EventRange | null {
   if (!(events[from]?.stored instanceof UnreadRecord)) return null;
   const latest = new Map<BatchBody, RecordKind>();
-  const kinds: RecordKind[] = [];
-  const begins: number[] = [];
-  const timesMs: number[] = [];
-  for (let at = from, bytes = 0; at < events.length && bytes < RANGE_BYTES_MAX; at += 1) {
-    const { topic, topicId, partition, stored } = events[at] as MergedEvent;
-    if (!(stored instanceof UnreadRecord)) break;
+  const count = countOfRange(events, from);
+  const kinds = new Array<RecordKind>(count);
+  const begins = new Array<number>(count);
+  const timesMs = new Array<number>(count);
+  for (let at = 0; at < count; at += 1) {
+    const { topic, topicId, partition, stored } = events[from + at] as MergedEvent & { stored: UnreadRecord };
     const { body, pattern, isTimeFilled } = stored;
     let kind = latest.get(body);
     if (kind === undefined || kind.pattern !== pattern || kind.isTimeFilled !== isTimeFilled) {
@@ -94,12 +94,21 @@ export function rangeOf(
       kind = { topic, topicId, partition, pattern, isTimeFilled, body, reader, ordered };
       latest.set(body, kind);
     }
-    kinds.push(kind);
-    begins.push(stored.begin);
-    timesMs.push(stored.eventMs);
-    bytes += stored.bytes;
+    kinds[at] = kind;
+    begins[at] = stored.begin;
+    timesMs[at] = stored.eventMs;
   }
   return new OrderedRange(number, { kinds, begins, timesMs });
+}
+
+function countOfRange(events: readonly MergedEvent[], from: number): number {
+  let at = from;
+  for (let bytes = 0; at < events.length && bytes < RANGE_BYTES_MAX; at += 1) {
+    const { stored } = events[at] as MergedEvent;
+    if (!(stored instanceof UnreadRecord)) break;
+    bytes += stored.bytes;
+  }
+  return at - from;
 }
 
 export class OrderedRange extends EventRange {

@@ -220,7 +220,7 @@ export class Applier {
 
   #keep(kept: KeptValue, { state, offset, output }: ApplyOptions, replyId: string | undefined): void {
     output.kept ??= new KeptBatch(this.#hasTimeline ? 'all' : 'winners');
-    const isKept = output.kept.add({ kept, partition: state.partition, offset });
+    const isKept = output.kept.add(kept, state.partition, offset);
     if (replyId !== undefined) output.replies.push({ id: replyId, ...(!isKept && { error: NOT_KEPT }) });
   }
 

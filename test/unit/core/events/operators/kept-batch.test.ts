@@ -27,7 +27,7 @@ function kept(value: unknown, rankMs: number): KeptValue {
 
 function batchOf(values: readonly KeptValue[]): KeptBatch {
   const batch = new KeptBatch('winners');
-  for (const one of values) batch.add({ kept: one, partition: 0, offset: 0 });
+  for (const one of values) batch.add(one, 0, 0);
   return batch;
 }
 
