@@ -100,14 +100,15 @@ async function readPlugin({ kind, name }: Pick<BuiltIn, 'kind' | 'name'>): Promi
     summary: `${summary[0]?.toUpperCase()}${summary.slice(1)}`,
     text: toMarkdown(rest),
     options,
-    // Options that several plugins share stand in a file of their own beside them.
-    meanings: new Map([...filesBeside(source).flatMap(readMeanings), ...readMeanings(code)]),
+    // Options that several plugins share stand in a file of their own, beside them or imported.
+    meanings: new Map([...filesAround(source, code), code].flatMap(readMeanings)),
   };
 }
 
-function filesBeside(path: string): readonly string[] {
+function filesAround(path: string, code: string): readonly string[] {
   const names = readdirSync(dirname(path)).filter((name) => name.endsWith('.ts'));
-  return names.map((name) => readFileSync(join(dirname(path), name), 'utf8'));
+  const imported = code.match(/(?<=from ')\.\.\/streams\/[^']+/g) ?? [];
+  return [...names, ...imported].map((name) => readFileSync(join(dirname(path), name), 'utf8'));
 }
 
 function readMeanings(code: string): readonly (readonly [option: string, meaning: string])[] {
