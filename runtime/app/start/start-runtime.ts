@@ -9,7 +9,6 @@ import { ConfigError } from '../../../core/kit/errors.ts';
 import { checkOptionNames } from '../../../core/kit/option-names.ts';
 import type { EnsembleConfig } from '../../ensemble/settings.ts';
 import { StandbyThreads } from '../../ensemble/standby.ts';
-import { systemClock } from '../../events/shared/seams.ts';
 import type { ProcessAddress } from '../../kit/admin/admin-sockets.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
@@ -275,6 +274,7 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
     ({ reportsCommits } = await ensemble.reached(signal));
     if (start.isCommand !== true) {
       const { refuseOlderWorkers } = await import('../services/upgrade/older-processes.ts');
+      const { systemClock } = await import('../../events/shared/seams.ts');
       await refuseOlderWorkers(runtime.parts.ensemble.patientZnodes, (ms) => systemClock.wait(ms, signal));
     }
     // What is known without loading a plugin is refused before the process reports that it is ready.
