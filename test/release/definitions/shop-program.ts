@@ -30,7 +30,10 @@ async function partsOf(): Promise<object> {
   return { handlers, config: { ...options.config, pipelines } };
 }
 
-/** A split deletes its group. At the second one of a step, the first may be on its way to a commit. */
+/**
+ * A split deletes its group. It dies at the first one of each kind of step, and at the second, when the first may be on its way to a
+ * commit. Whether a second is left depends on what has been committed before the other kills.
+ */
 async function dieAtSplits(): Promise<void> {
   const { StateTable } = await import('../../../core/events/operators/state-table.ts');
   const { SHARED } = await import('../../../core/events/operators/shared-entries.ts');
@@ -38,7 +41,8 @@ async function dieAtSplits(): Promise<void> {
   const splitting = new Set<string>();
   StateTable.prototype.delete = function (name) {
     const kind = name.includes(SHARED) ? name.slice(0, name.indexOf(':')) : null;
-    if (kind !== null && splitting.has(kind) && !survivesSplits.includes(kind)) killAt(kind);
+    const step = kind !== null && splitting.has(kind) ? `${kind} again` : kind;
+    if (step !== null && !survivesSplits.includes(step)) killAt(step);
     if (kind !== null) splitting.add(kind);
     return remove.call(this, name);
   };

@@ -153,8 +153,7 @@ export async function checkKilledSplits(place: Place): Promise<void> {
 
   const kinds: string[] = [];
   await (await story.startThroughKills('survivesSplits', kinds)).stop();
-  // `lookup` has the same groups as `process`, and may have only one.
-  assert.ok(kinds.includes('join') && kinds.includes('process'), `it was killed only in ${kinds}`);
+  assert.equal(kinds.filter((kind) => !kind.endsWith(' again')).sort(), ['join', 'lookup', 'process']);
   const shop = await story.start(THIS_CHECKOUT);
   await story.noteTables(shop, 1);
   await publish(shop, 2);

@@ -827,13 +827,13 @@ export abstract class Operations {
    *
    * @example
    * import { definePipeline } from 'threadkeeper/streams';
-   * const visits = definePipeline('visits', (from) => from('pages').scan((count) => count + 1, 0).keep());
-   * const counting = await testTopology({ handlers: [visits] });
-   * await counting.publish('pages', [{ type: 'view', partitionkey: 'ada' }]);
-   * await counting.setState('visits', 'ada', { state: 7 });
-   * (await counting.backfill(visits)).changed; // → 1
-   * await counting.stateOf(visits, 'ada'); // → 1
-   * await counting.close();
+   * const lastPage = definePipeline('last-page', (from) => from('pages').keep());
+   * const keeping = await testTopology({ handlers: [lastPage] });
+   * await keeping.publish('pages', [{ type: 'view', partitionkey: 'ada', data: '/home' }]);
+   * await keeping.setState('last-page', 'ada', { state: '/wrong' });
+   * (await keeping.backfill(lastPage)).changed; // → 1
+   * await keeping.stateOf(lastPage, 'ada'); // → '/home'
+   * await keeping.close();
    */
   async backfill(kept: PipelineRef<unknown>, options: BackfillOptions = {}): Promise<BackfillReport> {
     checkOptionNames('backfill', options, ['from', 'skipFailed', 'signal', 'dryRun']);
