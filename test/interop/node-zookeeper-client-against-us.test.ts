@@ -71,8 +71,7 @@ t('its examples create, list, change and remove znodes', async () => {
   assert.match(await example('create', '/made').ended(), /Failed to create node: .*NODE_EXISTS/);
   assert.match(await example('set', '/made', 'news').ended(), 'Set data "news" on node /made, version: 1.');
   assert.match(await example('mkdirp', '/made/by/steps').ended(), 'Path: /made/by/steps is successfully created.');
-  // Against any server it lists one level only: it walks a list that grows under an iterator which does not look again.
-  assert.match(await example('listSubTreeBFS', '/made').ended(), '["/made","/made/by"]');
+  assert.match(await example('listSubTreeBFS', '/made').ended(), '["/made","/made/by","/made/by/steps"]');
   assert.match(await example('delete', '/made/by/steps').ended(), 'Node: /made/by/steps is deleted.');
   assert.match(await example('removeRecursive', '/made').ended(), 'Removed all nodes for: /made');
 });

@@ -31,7 +31,11 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
   { change: 'Its type is `number', types: ['ClientPort.clientPort: a wider output'] },
   {
     change: '`decodeFormat4` of a parsed schema',
-    types: [/^(ParsedSchema\.decodeFormat4|PartitionCursor\.priorities): /, /\.mayHavePriority\(\): /],
+    types: [
+      /^(ParsedSchema\.decodeFormat4|PartitionCursor\.priorities): /,
+      /\.mayHavePriority\(\): /,
+      /^GroupMember\.onRemoved\(/,
+    ],
   },
   { change: 'Whatever takes a `Date` also takes', types: [/^(Date|KeyChange\.timers\.at)\.\S+: a removed name$/] },
   { change: 'A plan has the steps `add-table`', types: [/^Plan\.steps\./] },
