@@ -102,7 +102,8 @@ for (const { path, page } of pages) {
   const configurations = blocksOf(page, /^json$/).filter(({ code }) =>
     /^ {2}"(?:pipelines|schemas)"|^\{ "schemas/m.test(code),
   );
-  if (configurations.length > 0) {
+  // Its modules need Zod, so install/shop.test.ts runs its rc file.
+  if (configurations.length > 0 && path !== 'docs/getting-started.md') {
     t(`${path}: its configurations are accepted`, async () => {
       // The reader sets the variables.
       const filled = configurations.map(({ code }) => code.replaceAll(/\$\{(?:env:)?\w+\}/g, 'value'));

@@ -36,12 +36,11 @@ export function readPage(path: string, until?: string): Page {
   return { text, files: new Map([...text.matchAll(FILE)].map(([, name = '', content = '']) => [name, content])) };
 }
 
-export function makePageProject({ text, files }: Page): TemporaryDirectory {
+export function makePageProject({ files }: Page): TemporaryDirectory {
   const project = makeTemporaryDirectory('page');
   mkdirSync(join(project.path, 'node_modules'));
   symlinkSync(ROOT, join(project.path, 'node_modules/threadkeeper'));
-  for (const name of /^npm install zod$/m.test(text) ? ['rxjs', 'zod'] : ['rxjs'])
-    symlinkSync(join(ROOT, 'node_modules', name), join(project.path, 'node_modules', name));
+  symlinkSync(join(ROOT, 'node_modules/rxjs'), join(project.path, 'node_modules/rxjs'));
   writeFileSync(join(project.path, 'package.json'), '{ "private": true, "type": "module" }');
   for (const [name, content] of files) {
     mkdirSync(dirname(join(project.path, name)), { recursive: true });
