@@ -32,7 +32,7 @@ export async function stepThreadsBench({ directory, sizes, repeats, record }: Be
   const rowOf = (title: string) => [title, ...sides.map(({ figures }) => showSpread(spreadOf(figures[title] ?? [])))];
   const rows = Object.keys(sides.at(-1)?.figures ?? {}).map(rowOf);
   const table = markdownTable([['', ...sides.map(({ threads }) => `threads: ${threads}`)], ...rows]);
-  const text = ['## Definitions on threads', showConditions(taken), table].join('\n\n');
+  const text = ['## Streams on threads', showConditions(taken), table].join('\n\n');
   process.stdout.write(`${text}\n\n${AIMS}\n`);
   if (record) recordSection('step-threads', text);
 }
