@@ -27,7 +27,7 @@ export interface Driver {
   onConfigured?(): void;
   /** The sink runs. */
   begin?(): void;
-  /** Whether work is under way that is none of the scheduler's events. */
+  /** Whether it is busy with work other than the scheduler's events. */
   readonly isBusy?: boolean;
   /** Whether that work ends in this instant of a test's clock. */
   readonly isMomentary?: boolean;
