@@ -249,7 +249,7 @@ export class OperatorHost {
   // One operator, during an event or a tick
 
   /** @throws OperatorError, also while you iterate */
-  call(at: number, event: CloudEvent): Iterable<OperatorOutput> {
+  call(at: number, event: CloudEvent, isInResult = false): Iterable<OperatorOutput> {
     const link = this.links[at] as OperatorLink;
     link.parts?.see(event);
     this.inputs[at] = (this.inputs[at] ?? 0) + 1;
@@ -257,7 +257,7 @@ export class OperatorHost {
     const before = table?.peek(CLOCK_ENTRY);
     let made: Iterable<OperatorOutput>;
     try {
-      made = link.operator.apply(event, this.#scopeOf(at));
+      made = link.operator.apply(event, this.#scopeOf(at, isInResult));
     } catch (cause) {
       throw errorOf(link, cause);
     }
@@ -273,7 +273,7 @@ export class OperatorHost {
     return Array.isArray(due) ? due : attributedEach(link, due);
   }
 
-  #scopeOf(at: number): OperatorScope {
+  #scopeOf(at: number, isInResult = false): OperatorScope {
     if (this.inner !== undefined) return this.scope;
     const { tables, partition } = this.state;
     const { isStateless, operator } = this.links[at] as OperatorLink;
@@ -282,7 +282,18 @@ export class OperatorHost {
     const { nowMs, tickAgain, topic, place, prepared, isTimeUp } = this.scope;
     // A stream among other operators knows neither the time of its input, nor what becomes of its outputs.
     const checkResult = operator.steps === undefined ? this.checkResult : undefined;
-    return { state, partition, nowMs, tickAgain, topic, place, prepared, checkResult, isTimeUp } as OperatorScope;
+    return {
+      state,
+      partition,
+      nowMs,
+      tickAgain,
+      topic,
+      place,
+      isInResult,
+      prepared,
+      checkResult,
+      isTimeUp,
+    } as OperatorScope;
   }
 
   /**

@@ -3,7 +3,7 @@
  * may run for many events at once, and the batch needs only the values that come out.
  */
 
-import type { CloudEvent } from 'threadkeeper/plugin';
+import type { CloudEvent, StepContext } from 'threadkeeper/plugin';
 import { bytesOf } from '../../core/events/operators/state-values.ts';
 import type { CallingStep, Prepared, PrepareScope } from '../../core/hooks/step-calls.ts';
 import type { Node, Source } from './graph.ts';
@@ -12,13 +12,14 @@ import { dropOf, isDeletion, packedDrop, packedValue, unpacked } from './leaving
 import { inStep } from './linked-step.ts';
 import type { PlacedStep } from './placed-steps.ts';
 import type { Routes } from './routes.ts';
-import { type Step, valuesAfter } from './step.ts';
+import { type Step, type StepNode, valuesAfter } from './step.ts';
 import type { CallPlan } from './steps/map-async.ts';
 
 /** The most that one batch takes from one event. */
 const VALUES_MAX = 4000;
 const ITEM_BYTES = 200;
 const NO_RUNS: PreparedEvent['runs'] = [];
+const NOT_ERASED = (): boolean => false;
 
 /** What has become of an event between a `from` and its last `mapAsync`. */
 export interface ChainRun {
@@ -51,8 +52,10 @@ export class CallChains {
   readonly steps: readonly CallingStep[];
   /** By the position of their `from`. */
   readonly #chains = new Map<number, Chain>();
+  readonly #erasedKeys: StepContext['erasedKeys'];
 
-  constructor(steps: readonly PlacedStep[]) {
+  constructor(steps: readonly PlacedStep[], { erasedKeys }: StepContext) {
+    this.#erasedKeys = erasedKeys;
     for (const { node } of steps) {
       const links = node.kind === 'from' ? linksFrom(node, steps) : [];
       const last = links.at(-1);
@@ -66,6 +69,7 @@ export class CallChains {
   async prepare(event: CloudEvent, sources: readonly Source[], scope: PrepareScope): Promise<PreparedEvent> {
     let runs: PreparedEvent['runs'] = NO_RUNS;
     let bytes = 0;
+    const isErased = this.#erasedCheckOf(scope);
     try {
       for (const { at: fromAt, plan } of sources) {
         const chain = this.#chains.get(fromAt);
@@ -76,8 +80,9 @@ export class CallChains {
         const sizes: number[] = [];
         for (const { node, step, calling } of chain.links) {
           const plan = node.plan as CallPlan;
-          if (node.routes[0]?.deleted.takesDeletion) items = await withDeletions({ node, step, calling }, items, scope);
-          else if (calling === null) items = inStep(node.name, () => applyToAll(step, items));
+          if (node.routes[0]?.deleted.takesDeletion)
+            items = await withDeletions({ node, step, calling }, items, { scope, isErased });
+          else if (calling === null) items = inStep(node.name, () => applyToAll(step, items, isErased));
           else if (items.length === 1) items = [await callFor(items[0] as Item, plan, calling, scope)];
           else items = await Promise.all(items.map((item) => callFor(item, plan, calling, scope)));
           sizes.push(items.length);
@@ -92,6 +97,12 @@ export class CallChains {
     } catch (error) {
       return { runs: NO_RUNS, bytes: 0, failure: { error } };
     }
+  }
+
+  #erasedCheckOf({ delivery }: PrepareScope): StepNode['isErased'] {
+    const erased = this.#erasedKeys;
+    if (erased?.isEmpty !== false) return NOT_ERASED;
+    return (key, { timeMs }) => erased.has(key, timeMs, { place: delivery.origin ?? delivery });
   }
 }
 
@@ -120,12 +131,12 @@ function callFor(item: Item, plan: CallPlan, step: CallingStep, scope: PrepareSc
 async function withDeletions(
   { node, step, calling }: Pick<Link, 'node' | 'step' | 'calling'>,
   items: readonly Item[],
-  scope: PrepareScope,
+  { scope, isErased }: { readonly scope: PrepareScope } & Pick<StepNode, 'isErased'>,
 ): Promise<readonly Item[]> {
   const routes = node.routes[0] as Routes;
   const run = async (item: Item): Promise<readonly Item[]> =>
     calling === null
-      ? inStep(node.name, () => applyToAll(step, [item]))
+      ? inStep(node.name, () => applyToAll(step, [item], isErased))
       : [await callFor(item, node.plan as CallPlan, calling, scope)];
   const pass = async (item: Item): Promise<readonly Item[]> => {
     const isNull = item.value === null && isDeletion(item, routes);
@@ -143,10 +154,10 @@ async function withDeletions(
   return (await Promise.all(items.map(pass))).flat();
 }
 
-function applyToAll(step: Step, items: readonly Item[]): readonly Item[] {
+function applyToAll(step: Step, items: readonly Item[], isErased: StepNode['isErased']): readonly Item[] {
   const next: Item[] = [];
   for (const item of items) {
-    next.push(...valuesAfter(step, item));
+    next.push(...valuesAfter(step, item, isErased));
     if (next.length > VALUES_MAX) throw new RangeError(`more than ${VALUES_MAX} values from one event`);
   }
   return next;

@@ -53,7 +53,7 @@ export interface StreamParts {
   readonly steps: readonly PlacedStep[];
   readonly counts: StepCounts;
   readonly aroundResult: StepContext['aroundResult'];
-  readonly isErasedKey?: StepContext['isErasedKey'];
+  readonly erasedKeys?: StepContext['erasedKeys'];
 }
 
 /** What a step uses of its partition's `Run`, which explains these. */

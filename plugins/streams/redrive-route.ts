@@ -42,10 +42,10 @@ export class RedriveRoute {
 
   /** Gives a redriven value only to the steps that lack it. Those on its way have no state, and have counted it before. */
   push(linked: LinkedStep, item: Item, side = 0): void {
-    const { node, step, consumers } = linked;
+    const { node, step, consumers, isErased } = linked;
     if (this.endsAt(node, item.id, side)) return linked.push(item, side);
     if (!this.leadsThrough(node)) return;
-    for (const value of node.kind === 'tap' ? [item] : inStep(node.name, () => valuesAfter(step, item, side)))
-      for (const next of consumers) this.push(next.to, withOwnValue(value), next.side);
+    const values = node.kind === 'tap' ? [item] : inStep(node.name, () => valuesAfter(step, item, isErased, side));
+    for (const value of values) for (const next of consumers) this.push(next.to, withOwnValue(value), next.side);
   }
 }

@@ -65,9 +65,10 @@ export class Run {
 
   /** @param states  of the steps that have one @param table  for the others */
   constructor(parts: StreamParts, states: readonly StepState[], table: StepState) {
-    const { isErasedKey } = parts;
+    const { erasedKeys } = parts;
     this.parts = parts;
-    this.isErased = isErasedKey && ((key, { timeMs }) => isErasedKey(key, { timeMs, place: this.#storedPlace() }));
+    this.isErased = (key, item) =>
+      erasedKeys?.isEmpty === false && erasedKeys.has(key, item.timeMs, this.isInResult ? this : this.scope);
     this.steps = parts.steps.map((placed) => new LinkedStep(placed, states[placed.stateAt] ?? table, this));
     this.stateful = this.steps.filter(({ hasState }) => hasState);
     for (const { node, upstream } of parts.steps) {
@@ -139,12 +140,6 @@ export class Run {
     if (discarded !== undefined) return;
     this.refusals ??= new Map();
     this.refusals.set(output, { node, side, item, isOfResult, isPartly });
-  }
-
-  /** Undefined unless the value on its way is that of an event in a topic. */
-  #storedPlace(): OperatorScope['place'] {
-    const { place } = this.scope;
-    return this.isInResult || place === undefined || place.offset < 0 ? undefined : place;
   }
 
   // Bounds

@@ -1,6 +1,6 @@
 /**
  * The keys that an erase has covered in a stream. `keyBy` and `groupBy` can make such a key from the events of other keys, which the
- * erase has left. So a backfill or a reprocess asks here first (E972). It has only digests of the keys, or of their prefix.
+ * erase has left. So they ask here first (E972). It has only digests of the keys, or of their prefix.
  */
 
 import type { InputPosition } from '../groups/merge-position.ts';
@@ -15,33 +15,54 @@ export interface StreamErase {
   readonly digests: readonly string[];
 }
 
-/** A value on its way to a new key. */
-export interface Rekeyed {
-  readonly timeMs: number;
-  /** Of its event. Undefined if it has come from a step's state, or from a dead letter. */
-  readonly place:
+/** Where a value has come from. */
+interface Source {
+  /** Of its event. A dead letter has a negative offset. */
+  readonly place?:
     | { readonly topicId?: string | undefined; readonly partition: number; readonly offset: number }
     | undefined;
+  /** It has come from a step's state, and not from that event. */
+  readonly isInResult?: boolean | undefined;
 }
 
-export type IsErasedKey = (key: string, value: Rekeyed) => boolean;
+export class ErasedKeys {
+  /** Then you need not ask. */
+  isEmpty = true;
+  readonly #digestOf: (key: string) => string;
+  #byDigest = new Map<string, StreamErase[]>();
+  #prefixLengths: readonly (number | undefined)[] = [];
+  #last: StreamErase | undefined;
 
-export function erasedKeyCheckOf(erases: readonly StreamErase[], digestOf: (key: string) => string): IsErasedKey {
-  const prefixLengths = [...new Set(erases.map(({ prefixLength }) => prefixLength))];
-  const byDigest = new Map<string, StreamErase[]>();
-  for (const erase of erases) for (const digest of erase.digests) byDigest.getOrInsert(digest, []).push(erase);
-  const last = erases.reduce((one, other) => (other.atMs >= one.atMs ? other : one));
-  return (key, value) =>
+  constructor(digestOf: (key: string) => string) {
+    this.#digestOf = digestOf;
+  }
+
+  /** @param erases  in any order */
+  set(erases: readonly StreamErase[]): void {
+    this.isEmpty = erases.length === 0;
+    this.#prefixLengths = [...new Set(erases.map(({ prefixLength }) => prefixLength))];
+    this.#last = erases.toSorted((one, other) => one.atMs - other.atMs).at(-1);
+    this.#byDigest = new Map();
+    for (const erase of erases) for (const digest of erase.digests) this.#byDigest.getOrInsert(digest, []).push(erase);
+  }
+
+  /** Whether a value must not get this key, because an erase of the key has come after it. */
+  has(key: string, timeMs: number, source: Source): boolean {
     // Later values need no digest.
-    isBefore(last, value) &&
-    prefixLengths.some((length) =>
-      byDigest.get(digestOf(key.slice(0, length)))?.some((one) => one.prefixLength === length && isBefore(one, value)),
+    if (this.#last === undefined || !isBefore(this.#last, timeMs, source)) return false;
+    return this.#prefixLengths.some((length) =>
+      this.#byDigest
+        .get(this.#digestOf(key.slice(0, length)))
+        ?.some((one) => one.prefixLength === length && isBefore(one, timeMs, source)),
     );
+  }
 }
 
 /** Offsets say nothing in a moved topic, or in one that the stream did not read then. */
-function isBefore({ atMs, ends }: StreamErase, { timeMs, place }: Rekeyed): boolean {
+function isBefore({ atMs, ends }: StreamErase, timeMs: number, { place, isInResult }: Source): boolean {
+  if (isInResult || place === undefined || place.offset < 0) return timeMs <= atMs;
   // On Kafka, a subscription puts the cluster before the topic's id.
-  const own = ends.find(({ topicId }) => place?.topicId?.endsWith(topicId));
-  return own === undefined || place === undefined ? timeMs <= atMs : place.offset < (own.offsets[place.partition] ?? 0);
+  for (const { topicId, offsets } of ends)
+    if (place.topicId?.endsWith(topicId)) return place.offset < (offsets[place.partition] ?? 0);
+  return timeMs <= atMs;
 }

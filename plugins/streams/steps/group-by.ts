@@ -181,7 +181,7 @@ class GroupedTable implements Step {
     const given = this.#groupOf(item.value, item) ?? null;
     if (given === null) return { rankMs };
     const group = keyIn(given, 'the group');
-    if (isErased?.(group, item)) return { rankMs };
+    if (isErased(group, item)) return { rankMs };
     const number = nextNumber(state);
     const cells = opened(state, groupCells);
     const value = opened(state, this.#openValue).read(item);

@@ -59,8 +59,8 @@ export class OperatorStep implements Step {
   }
 
   push({ cause: event }: Item, node: StepNode): void {
-    const { host, sharesData } = this.#run;
-    for (const output of host.call(this.#place.at, event)) this.#route(output, node, event, sharesData);
+    const { host, sharesData, isInResult } = this.#run;
+    for (const output of host.call(this.#place.at, event, isInResult)) this.#route(output, node, event, sharesData);
   }
 
   tick(node: StepNode, runningMs: number): void {

@@ -74,7 +74,7 @@ export const keyBy = {
     const keyOf = userFunction(given, 'its argument');
     return stateless((item, node) => {
       const key = keyIn(keyOf(item.value, item), 'the key');
-      if (!node.isErased?.(key, item)) node.next(withKey(item, key));
+      if (!node.isErased(key, item)) node.next(withKey(item, key));
     });
   },
 } satisfies StepKind;

@@ -14,7 +14,7 @@ import type { Feeders } from '../../streams/feeders/feeders.ts';
 import { PipelineHold } from '../../streams/feeders/hold.ts';
 import { withOutputRules } from '../../streams/feeders/merge-outputs.ts';
 import type { Merges } from '../../streams/feeders/merges.ts';
-import { Corrections } from '../../streams/inputs/corrections.ts';
+import { Corrections, hasCorrections } from '../../streams/inputs/corrections.ts';
 import { feedSteps } from '../../streams/inputs/feed-steps.ts';
 import { InputsTopic } from '../../streams/inputs/inputs-topic.ts';
 import type { CopyServices } from '../../streams/inputs/old-merged-topic.ts';
@@ -126,9 +126,9 @@ export async function makeStreamRunner(
   const statelessRuns = await noteRun(checked, intake.store, services);
   const gaps = await openGaps(checked, intake, services);
   const countsLate = services.rounds.countsLate(config.storedName);
-  // Only a reprocess reads events again.
-  const readsAgain = context.round !== undefined && checked.operators[0]?.recipe.backfill !== undefined;
-  const corrections = readsAgain ? await new Corrections(config, services).follow(intake.store) : null;
+  const corrections = hasCorrections(checked)
+    ? await new Corrections(config, services).follow(intake.store, context.round)
+    : null;
   const own = { ...context, ...corrections?.context(), mixedBy, isWritten, inputsKeepMs, statelessRuns, countsLate };
   const wanted =
     stepThreadsOf(checked) > 0 && services.seams.clock.isVirtual !== true

@@ -85,12 +85,12 @@ export class Shadow {
   constructor(live: LiveStream, { branch, cutoff, edits, corrections }: Plan, options: ShadowOptions) {
     const { config, services } = live;
     const round = services.rounds.of(config.storedName);
-    const { isErasedKey } = new CurrentCorrections(corrections, config.storedName).context();
+    const { erasedKeys } = new CurrentCorrections(corrections, config.storedName);
     const wanted = { branch, cutoff, leavesOut: options.leavesOut };
     this.#steps = live.recipe.shadowOf(wanted, {
       ...contextOf(config.storedName, config.topic, services),
       ...(round && { round }),
-      ...(corrections.erases.length > 0 && { isErasedKey }),
+      erasedKeys,
       log: SILENT,
       followNotices: () => () => {},
     });

@@ -1,6 +1,6 @@
 /**
- * What has happened to a stream's events since they were stored, and must hold when a backfill or a reprocess reads them again: erases of
- * keys that a step can make (E972), and edits of dead letters (E973). They are in znodes, because a reprocess empties the state topic.
+ * What has happened to a stream's events since they were stored, and must hold whenever it reads them: erases of keys that a step can
+ * make (E972), and edits of dead letters (E973). They are in znodes, because a reprocess empties the state topic.
  *
  *     /threadkeeper/pipelines/<name>/<list>           how many pages follow
  *     /threadkeeper/pipelines/<name>/<list>/<page>    some of its entries
@@ -11,7 +11,7 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import type { KeySelection } from '../../../core/events/envelope/key-selection.ts';
-import { erasedKeyCheckOf, type IsErasedKey, type StreamErase } from '../../../core/events/erase/erased-keys.ts';
+import { ErasedKeys, type StreamErase } from '../../../core/events/erase/erased-keys.ts';
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { isMergedStream } from '../../../core/events/plan/outline.ts';
@@ -21,9 +21,11 @@ import { erasedKeyHash } from '../../events/shared/erased-key-hash.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
 import { retry } from '../../kit/retry.ts';
+import type { CheckedPipeline } from '../../pipelines/base/config/check-pipelines.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import type { PipelineStore } from '../../pipelines/base/state/pipeline-store.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
+import type { Intake } from '../../pipelines/event-path/intake/intake.ts';
 
 const DIGESTS_PER_ERASE = 2000;
 const PAGE_CHARS_MAX = 200_000;
@@ -43,6 +45,10 @@ export interface StoredCorrections {
 
 const CURRENT = new WeakMap<PipelineStore, CurrentCorrections>();
 
+export function hasCorrections({ operators }: CheckedPipeline): boolean {
+  return operators.some(({ name, recipe }) => recipe.backfill !== undefined || name === 'keyBy');
+}
+
 export class Corrections {
   readonly #config: PipelineConfig;
   readonly #services: Services;
@@ -61,25 +67,27 @@ export class Corrections {
     return { erases, edits };
   }
 
-  /** For the steps of a reprocess, which has a store of its own. */
-  async follow(store: PipelineStore): Promise<CurrentCorrections> {
-    const stored = await this.read();
+  /** For running steps. Only a reprocess meets an edited event again, and it has a store of its own. */
+  async follow(store: PipelineStore, round: string | undefined): Promise<CurrentCorrections> {
+    const stored = round === undefined ? { erases: await this.#erases.read(), edits: [] } : await this.read();
     return CURRENT.getOrInsertComputed(store, () => new CurrentCorrections(stored, this.#config.storedName));
   }
 
   /** Each process tells its own steps, and the leader of the erase stores it. */
   async onErase(
     keys: KeySelection,
-    { store, isLeader }: { readonly store: PipelineStore | undefined; readonly isLeader: boolean },
+    { intake, isLeader }: { readonly intake: Intake | null; readonly isLeader: boolean },
   ): Promise<void> {
     const isErased = (key: string | null): boolean => key !== null && keys.has(key);
     const isOfKeys = ({ key, event }: EventEdit): boolean => isErased(key) || isErased(keyOf(event));
     const { ends, hasEventsBelow } = await this.#inputs();
     const isNeeded = (erase: Pick<StreamErase, 'ends'>): boolean => erase.ends.some(hasEventsBelow);
     const erases = isNeeded({ ends }) ? this.#erasesOf(keys, ends) : [];
-    const current = store && CURRENT.get(store);
+    // A topic in memory ends with this process, and so does its erase.
+    const inMemory = ends.length === 0 && intake !== null ? this.#erasesOf(keys, await endsInMemory(intake)) : [];
+    const current = intake && CURRENT.get(intake.store);
     current?.set({
-      erases: [...current.stored.erases, ...erases],
+      erases: [...current.stored.erases.filter(isNeeded), ...erases, ...inMemory],
       edits: current.stored.edits.filter((edit) => !isOfKeys(edit)),
     });
     if (!isLeader) return;
@@ -123,37 +131,41 @@ export class Corrections {
   }
 }
 
-/** What running steps go by. An erase may come while a reprocess still reads. */
+/** Its subscription need not name the topic's id, so the empty one stands for any. */
+async function endsInMemory({ subscription, topic, partitions }: Intake): Promise<readonly InputPosition[]> {
+  if (!subscription.hasOffsets) return [];
+  const offsets: number[] = [];
+  for (const partition of partitions) offsets[partition] = (await subscription.offsetsOf(partition)).end;
+  return [{ topic: topic.name, topicId: '', offsets }];
+}
+
+/** What running steps go by. */
 export class CurrentCorrections {
   stored!: StoredCorrections;
   readonly listeners = new Set<() => void>();
-  readonly #storedName: string;
-  #isErasedKey: IsErasedKey | null = null;
+  readonly erasedKeys: ErasedKeys;
   #edits!: EventEdits;
 
   constructor(stored: StoredCorrections, storedName: string) {
-    this.#storedName = storedName;
+    this.erasedKeys = new ErasedKeys(digestsFor(storedName));
     this.set(stored);
   }
 
   set(stored: StoredCorrections): void {
     const { erases, edits } = stored;
     this.stored = stored;
-    this.#isErasedKey = erases.length === 0 ? null : erasedKeyCheckOf(erases, digestsFor(this.#storedName));
+    this.erasedKeys.set(erases);
     this.#edits = new EventEdits(edits);
     for (const listener of this.listeners) listener();
   }
 
   /** An erase adds no edit, so a stream without any need not ask for each event. */
-  context(): Pick<StepContext, 'edits'> & { readonly isErasedKey: IsErasedKey } {
+  context(): Pick<StepContext, 'edits' | 'erasedKeys'> {
     const edits: StepContext['edits'] = {
       has: (id) => this.#edits.has(id),
       find: (stored, topic) => this.#edits.find(stored, topic),
     };
-    return {
-      isErasedKey: (key, value) => this.#isErasedKey?.(key, value) === true,
-      ...(this.stored.edits.length > 0 && { edits }),
-    };
+    return { erasedKeys: this.erasedKeys, ...(this.stored.edits.length > 0 && { edits }) };
   }
 }
 

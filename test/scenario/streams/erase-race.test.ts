@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { defineHandler } from '../../../core/hooks/index.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
+import { Corrections } from '../../../runtime/streams/inputs/corrections.ts';
 import { eventually } from '../../support/eventually.ts';
 import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -57,15 +58,21 @@ t('a group that gets an erased key during the erase keeps the values of its othe
   const pipelines = [counted, { name: 'slow', topic: 'slow', operators: ['dedupe'], handler: slow }];
   const config = { ensemble: { replicas: 1, clientPort: 0 }, propagator: 'log', pipelines };
   const open = (): Promise<Runtime> => start({ config: unchecked(config), cwd: folder.path, env: {}, log() {} });
+  const { onErase } = Corrections.prototype;
   let app = await open();
   try {
     await app.publish('slow', at(0, 'other', 0));
-    await app.publish(
-      'numbers',
-      Array.from({ length: ORDERS }, (_, order) => at(order, `order-${order}`, order)),
-    );
-    await app.publish('numbers', at(ORDERS, 'gone', 0));
-    await eventually(() => begun === ORDERS + 2);
+    await app.publish('numbers', at(0, 'gone', 0));
+    await eventually(() => begun === 2);
+    // Only later events make the key (E972). So the orders come just after the erase has noted where the topic ends.
+    Corrections.prototype.onErase = async function (...given) {
+      await onErase.apply(this, given);
+      await app.publish(
+        'numbers',
+        Array.from({ length: ORDERS }, (_, order) => at(order, `order-${order}`, order)),
+      );
+      await eventually(() => begun === ORDERS + 2);
+    };
     const erased = app.erase('gone', { topics: [] });
     await eventually(async () => (await app.stateOf('counted/arrived', 'all')) === ORDERS);
     slowCall.open();
@@ -77,6 +84,7 @@ t('a group that gets an erased key during the erase keeps the values of its othe
     await app.advanceTime('counted', timeAt(10_000));
     assert.is(await app.stateOf('counted', 'stays'), ORDERS / 2);
   } finally {
+    Corrections.prototype.onErase = onErase;
     slowCall.open();
     await app.close();
     folder.remove();

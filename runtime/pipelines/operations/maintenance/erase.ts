@@ -41,7 +41,7 @@ import { ERASED_EVENT } from '../../../events/shared/erased-events.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
-import { Corrections } from '../../../streams/inputs/corrections.ts';
+import { Corrections, hasCorrections } from '../../../streams/inputs/corrections.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { scanKeys } from '../../base/state/scan-keys.ts';
@@ -308,11 +308,11 @@ export class Erasure {
   }
 
   async #noteInStreams(): Promise<void> {
-    const streams = this.#covered().filter(({ operators }) => operators[0]?.recipe.backfill !== undefined);
+    const streams = this.#covered().filter(hasCorrections);
     const { services, running } = this.#options;
     const note = ({ config }: CheckedPipeline) =>
       new Corrections(config, services).onErase(this.#keys, {
-        store: running.get(config.name)?.intake?.store,
+        intake: running.get(config.name)?.intake ?? null,
         isLeader: this.#isLeader,
       });
     await Promise.all(streams.map(note));
