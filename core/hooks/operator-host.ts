@@ -15,7 +15,7 @@ import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { AbsentParts } from '../events/notices/absent-parts.ts';
 import { addCounts } from '../events/operators/discard-rate.ts';
-import { CLOCK_ENTRY } from '../events/operators/event-clock.ts';
+import { newestMsIn } from '../events/operators/event-clock.ts';
 import { LentRows } from '../events/operators/lent-rows.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { keysIn } from '../events/operators/shared-entries.ts';
@@ -254,15 +254,16 @@ export class OperatorHost {
     link.parts?.see(event);
     this.inputs[at] = (this.inputs[at] ?? 0) + 1;
     const table = link.operator.timed && this.state.tables[at];
-    const before = table?.peek(CLOCK_ENTRY);
+    const beforeMs = table && newestMsIn(table);
     let made: Iterable<OperatorOutput>;
     try {
       made = link.operator.apply(event, this.#scopeOf(at, isInResult));
     } catch (cause) {
       throw errorOf(link, cause);
     }
-    const after = table?.peek(CLOCK_ENTRY);
-    if (table && after !== before) this.movers.note(table, before, after, event, keyOf(event), this.scope.nowMs);
+    const afterMs = table && newestMsIn(table);
+    if (table && afterMs !== beforeMs)
+      this.movers.note(table, afterMs as number, event, keyOf(event), this.scope.nowMs);
     return Array.isArray(made) ? made : attributedEach(link, made);
   }
 

@@ -9,11 +9,12 @@ const OLDEST_MS = Date.parse('0000-01-01T00:00:00Z');
 const NEWEST_MS = Date.parse('9999-12-31T23:59:59.999Z');
 
 /** A burst asks for the same time again and again. */
-let last = { timeMs: Number.NaN, text: '' };
+const last = { timeMs: Number.NaN, text: '' };
 
 /** Times outside the years 0 to 9999 are clamped. */
 export function isoTime(timeMs: number): string {
-  if (timeMs !== last.timeMs) last = { timeMs, text: textOf(timeMs) };
+  if (timeMs !== last.timeMs) last.text = textOf(timeMs);
+  last.timeMs = timeMs;
   return last.text;
 }
 
@@ -82,8 +83,25 @@ function textOf(timeMs: number): string {
   if (days !== textDay) [textDay, dayText] = [days, `${dateOf(days)}T`];
   const rest = ms - days * DAY_MS;
   const seconds = Math.floor(rest / 1000);
-  const time = `${TWO_DIGITS[Math.floor(seconds / 3600)]}:${TWO_DIGITS[Math.floor(seconds / 60) % 60]}:${TWO_DIGITS[seconds % 60]}`;
-  return dayText + time + (rest % 1000 === 0 ? '.000Z' : `.${String(rest % 1000).padStart(3, '0')}Z`);
+  const hours = Math.floor(seconds / 3600);
+  const minutes = Math.floor(seconds / 60) % 60;
+  // Each `+` would allocate a string.
+  const time = String.fromCharCode(
+    ZERO + Math.floor(hours / 10),
+    ZERO + (hours % 10),
+    COLON,
+    ZERO + Math.floor(minutes / 10),
+    ZERO + (minutes % 10),
+    COLON,
+    ZERO + Math.floor((seconds % 60) / 10),
+    ZERO + (seconds % 10),
+    DOT,
+    ZERO + (Math.floor(rest / 100) % 10),
+    ZERO + (Math.floor(rest / 10) % 10),
+    ZERO + (rest % 10),
+    UPPER_Z,
+  );
+  return dayText + time;
 }
 
 /** Years begin in March here, so that the leap day is the last. Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms". */

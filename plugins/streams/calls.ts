@@ -7,7 +7,7 @@ import type { CloudEvent, StepContext } from 'threadkeeper/plugin';
 import { bytesOf } from '../../core/events/operators/state-values.ts';
 import type { CallingStep, Prepared, PrepareScope } from '../../core/hooks/step-calls.ts';
 import type { Node, Source } from './graph.ts';
-import { hasOnlyBytes, type Item, withKey } from './item.ts';
+import { hasOnlyBytes, type Item } from './item.ts';
 import { dropOf, isDeletion, packedDrop, packedValue, unpacked } from './leaving.ts';
 import { inStep } from './linked-step.ts';
 import type { PlacedStep } from './placed-steps.ts';
@@ -76,7 +76,7 @@ export class CallChains {
         if (chain === undefined) continue;
         const read = inStep(`from ${plan.topic}`, () => plan.read(event, scope.nowMs));
         // A function may change its item, and the clock needs the time that `from` has read.
-        let items: readonly Item[] = [withKey(read, read.key)];
+        let items: readonly Item[] = [read.copy(read.value)];
         const sizes: number[] = [];
         for (const { node, step, calling } of chain.links) {
           const plan = node.plan as CallPlan;

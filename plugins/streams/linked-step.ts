@@ -16,8 +16,9 @@ import {
 } from 'threadkeeper/plugin';
 import type { Cell } from '../../core/events/operators/cells.ts';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
+import { copyOf, isFlat } from '../../core/events/operators/state-values.ts';
 import type { StepCounts } from '../../core/events/operators/step-counts.ts';
-import type { KeptValue } from '../../core/events/state/kept-values.ts';
+import type { Timer } from '../../core/events/operators/time-index.ts';
 import type { Discarded } from '../../core/hooks/keyed-operators.ts';
 import { OperatorError } from '../../core/hooks/operator-host.ts';
 import { DefinitionStepError } from '../../core/hooks/step-error.ts';
@@ -46,6 +47,9 @@ import {
 } from './step.ts';
 import { putWaiting, WAITING } from './steps/waiting.ts';
 
+/** The most outputs that fit into a transaction, and the most changes of the state. */
+export const CHANGES_MAX = 4000;
+
 /** What all partitions of a stream share. */
 export interface StreamParts {
   readonly pipeline: string;
@@ -67,9 +71,8 @@ interface StepRun extends Pick<StepNode, 'isErased'> {
   watermarkMs: number;
   isInResult: boolean;
   hasResults: boolean;
-  look(): number;
-  add(output: OperatorOutput): void;
-  keep(kept: KeptValue): void;
+  readonly dueMs: number;
+  look(): void;
   setAside(node: Node, refused: Refused, side: number): void;
   takesNoResult(): boolean;
   checkChanges(): void;
@@ -99,6 +102,8 @@ export class LinkedStep implements StepNode {
   readonly step: Step;
   readonly state: StepState;
   readonly hasState: boolean;
+  /** Whether it may wait for the time. */
+  readonly isTimed: boolean;
   readonly isErased: StepNode['isErased'];
   /** The steps that get its values, and at which of their inputs. */
   readonly consumers: { readonly to: LinkedStep; readonly side: number }[] = [];
@@ -107,8 +112,9 @@ export class LinkedStep implements StepNode {
 
   /** `Run` sets these two. */
   partition = 0;
-  nowMs = Number.NaN;
-  watermarkMs = -Infinity;
+  /** These begin as undefined, so that V8 shares their numbers with the event (shared-numbers.ts). */
+  nowMs: number;
+  watermarkMs: number;
   /** The stream's clock counts the idle time. */
   readonly runningMs = 0;
   /** Otherwise `Run` sees for itself what is left. */
@@ -138,6 +144,9 @@ export class LinkedStep implements StepNode {
   /** For `checkResult`. */
   readonly #place: string;
   readonly #lack: Cell<number> | null;
+  #backlog: Timer | undefined;
+  /** For a step that only borrows its items: the one that it gets in a branch. */
+  #borrowed: Item | undefined;
   /** The input of the value at hand. */
   #side = 0;
   #hasRefused = false;
@@ -145,10 +154,13 @@ export class LinkedStep implements StepNode {
   #hasPassed = false;
 
   constructor({ node, step, stateAt, upstream, isOnlyWay }: PlacedStep, state: StepState, run: StepRun) {
+    this.nowMs = Number.NaN;
+    this.watermarkMs = -Infinity;
     this.node = node;
     this.step = step;
     this.state = state;
     this.hasState = stateAt >= 0;
+    this.isTimed = step.outlook !== undefined;
     this.isErased = run.isErased;
     this.#run = run;
     this.#counts = run.parts.counts;
@@ -166,18 +178,21 @@ export class LinkedStep implements StepNode {
     const counts = this.#counts;
     counts.log[counts.length++] = 2 * node.at;
     this.#side = side;
-    if (this.hasState) this.enter(side);
+    if (this.limitMs === Infinity) this.watermarkMs = this.#run.watermarkMs;
+    else this.enter(side);
     const { watermarkMs } = this;
     if (this.hasState && item.origin.isPartial && mixesValues(node, side)) noteLack(this.state, item.timeMs);
     if (this.#canSkipQueue && side === 0 && this.leavesFor === null && this.#skipsQueue(item)) return;
     this.#hasRefused = false;
+    // A later step may change the item.
+    const given = this.#needsOrder && item.timeMs < watermarkMs ? item.copy(item.value) : null;
     // `inStep` would cost each step of each value a closure.
     try {
       this.step.push(item, this, side);
     } catch (cause) {
       throw errorIn(node.name, cause);
     }
-    if (this.#needsOrder && item.timeMs < watermarkMs) this.#onBehind(item, side);
+    if (this.#needsOrder && (given ?? item).timeMs < watermarkMs) this.#onBehind(given ?? item, side);
   }
 
   /** `mapAsync` gets the results of its calls, so its null is an output, like that of `map`. */
@@ -213,7 +228,9 @@ export class LinkedStep implements StepNode {
    */
   #skipsQueue(item: Item): boolean {
     const run = this.#run;
-    if (item.timeMs < run.watermarkMs || item.timeMs > run.clockMs || run.look() <= run.clockMs) return false;
+    if (item.timeMs < run.watermarkMs || item.timeMs > run.clockMs) return false;
+    run.look();
+    if (run.dueMs <= run.clockMs) return false;
     let result: Result | null;
     try {
       result = this.step.pushDue?.(item, this) ?? null;
@@ -224,6 +241,17 @@ export class LinkedStep implements StepNode {
     run.watermarkMs = item.timeMs;
     this.#runResult(result);
     return true;
+  }
+
+  /** Lets the step take some of what is due at its time. */
+  takeDue(): void {
+    this.#side = 0;
+    this.#run.isInResult = true;
+    try {
+      this.step.takeDue?.(this);
+    } catch (cause) {
+      throw errorIn(this.node.name, cause);
+    }
   }
 
   /** Most steps cannot tell what such a value has missed. So if it may spoil a table, it is a dead letter. */
@@ -243,15 +271,17 @@ export class LinkedStep implements StepNode {
       this.#lack !== null && (this.#lack.value ?? state.addedAtMs ?? state.outdatedMs ?? state.round) !== undefined;
     const item = isMarked ? this.#marked(own) : own;
     counts.log[counts.length++] = 2 * this.node.at + 1;
-    for (let at = 0, last = consumers.length - 1; at <= last; at += 1) {
+    const last = consumers.length - 1;
+    const isShallow = last > 0 && isFlat(item.value);
+    for (let at = 0; at <= last; at += 1) {
       const { to, side } = consumers[at] as (typeof consumers)[number];
-      to.push(at === last || item.lent !== undefined ? item : withOwnValue(item), side);
+      if (at === last || item.lent !== undefined) to.push(item, side);
+      else {
+        const copy = item.copy(isShallow ? { ...(item.value as object) } : copyOf(item.value), to.#borrowed);
+        if (to.step.borrowsItems) to.#borrowed = copy;
+        to.push(copy, side);
+      }
     }
-  }
-
-  /** Whether `lackIn` gives a time. */
-  get #mayLack(): boolean {
-    return (this.#lack?.value ?? this.state.addedAtMs ?? this.state.outdatedMs) !== undefined;
   }
 
   /** The item as the later steps get it. After a backfill, the count in its id may repeat an earlier one. */
@@ -313,18 +343,11 @@ export class LinkedStep implements StepNode {
   }
 
   leave(output: OperatorOutput): void {
-    this.given += 1;
-    this.#run.add(output);
     const counts = this.#counts;
+    if (this.#run.outputs.push(output) > CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
+    this.given += 1;
     if (output.discard === undefined && output.failure === undefined)
       counts.log[counts.length++] = 2 * this.node.at + 1;
-  }
-
-  keep(kept: KeptValue): void {
-    this.given += 1;
-    this.#run.keep(kept);
-    const counts = this.#counts;
-    counts.log[counts.length++] = 2 * this.node.at + 1;
   }
 
   /** A value whose time was filled in is never late: it gets the step's time (E598). So does a pair that it has completed. */
@@ -345,6 +368,11 @@ export class LinkedStep implements StepNode {
     if (this.#run.parts.discarded === undefined) this.refuse(partlyLate(item));
   }
 
+  /** Whether `lackIn` gives a time. */
+  get #mayLack(): boolean {
+    return (this.#lack?.value ?? this.state.addedAtMs ?? this.state.outdatedMs) !== undefined;
+  }
+
   result(result: Result | LazyResult): void {
     this.given += 1;
     if (result.type === 'lazy') this.#runResult(this.#mayLack ? result.build() : result);
@@ -352,9 +380,25 @@ export class LinkedStep implements StepNode {
     else this.#runResult(result);
   }
 
+  /** Nothing is left to decide, so it goes straight to the outputs. It still counts in both steps. */
+  repeat(result: LazyResult): void {
+    const { outputs } = this.#run;
+    const isWhole = (this.#lack?.value ?? this.state.addedAtMs ?? this.state.outdatedMs) === undefined;
+    if (!isWhole || !result.mayRepeat || this.consumers.length > 1 || outputs.length === CHANGES_MAX)
+      return this.result(result);
+    const { at } = (this.consumers[0] as LinkedStep['consumers'][number]).to.node;
+    const counts = this.#counts;
+    counts.log[counts.length++] = 2 * this.node.at + 1;
+    counts.log[counts.length++] = 2 * at;
+    counts.log[counts.length++] = 2 * at + 1;
+    this.given += 1;
+    outputs.push(result);
+  }
+
   /** If the event or tick is full or out of time, a result joins its step's backlog. So does each later one, to keep their order. */
   #hasBacklog(): boolean {
-    return this.#run.takesNoResult() || WAITING.firstMs(this.state) < Infinity;
+    this.#backlog ??= WAITING.in(this.state);
+    return this.#run.takesNoResult() || this.#backlog.firstMs < Infinity;
   }
 
   // Results
@@ -382,6 +426,7 @@ export class LinkedStep implements StepNode {
       scope.state.undoTo?.(savepoint);
       this.#counts.length = counted;
       run.outputs.length = length;
+      if (result.type === 'lazy') result.mayRepeat = false;
       this.#reportFailed(result.type === 'lazy' ? result.build() : result, error);
     }
     run.isInResult = isInResult;

@@ -12,21 +12,15 @@ import type { OperatorOutput, OperatorScope } from 'threadkeeper/plugin';
 import { originalOf } from '../../core/compat/merged-copies.ts';
 import { DUE_MAX } from '../../core/events/operators/time-index.ts';
 import type { Cause } from '../../core/events/records/cause.ts';
-import type { KeptValue } from '../../core/events/state/kept-values.ts';
 import type { Node } from './graph.ts';
 import { eventOf } from './item.ts';
 import { shown } from './leaving.ts';
-import { errorIn, LinkedStep, type StreamParts } from './linked-step.ts';
+import { CHANGES_MAX, LinkedStep, type StreamParts } from './linked-step.ts';
 import { type Refusal, withLetters } from './refusals.ts';
 import type { Refused, StepNode, StepState } from './step.ts';
 
-/** The most outputs that fit into a transaction, and the most changes of the state. */
-const CHANGES_MAX = 4000;
 /** Once its outputs and changes add up to this, an event or tick takes no more results. */
 const CHANGES_ENOUGH = 1000;
-
-/** Every output needs an event. For a kept value, nothing reads it. */
-const NO_EVENT = { specversion: '1.0', id: 'kept', source: '/', type: 'kept' } as const;
 
 export class Run {
   readonly parts: StreamParts;
@@ -34,19 +28,19 @@ export class Run {
   readonly isErased: StepNode['isErased'];
   /** The latest time for which `advance` has done something. */
   reachedMs = -Infinity;
+  /** As of the last `look`: no step has work before this time. */
+  dueMs = Infinity;
   /** By their positions in the graph. */
   readonly steps: readonly LinkedStep[];
   readonly stateful: readonly LinkedStep[];
-  /** Those of them that may wait for the time. */
-  readonly #timed: readonly LinkedStep[];
-  /** Those whose time an earlier step may hold back. */
-  readonly #held: readonly LinkedStep[];
+  /** Whether an earlier step may hold back the time of a later one. */
+  readonly #hasLimits: boolean;
 
   // Of the event or tick at hand
   scope!: OperatorScope;
   outputs: OperatorOutput[] = [];
   /** The stream's time as the steps have it: now, and before this event or tick. */
-  watermarkMs = -Infinity;
+  watermarkMs: number;
   firstWatermarkMs = -Infinity;
   /** The stream's time once the event has moved the clock. The steps follow it in `advance`. */
   clockMs = -Infinity;
@@ -59,14 +53,14 @@ export class Run {
   /** The discards among the outputs that become dead letters. Null if there are none. */
   refusals: Map<OperatorOutput, Refusal> | null = null;
   #changedBefore = 0;
-  /** The outputs of records are read at once, so all use the same array, and the same objects for their kept values. */
+  /** The outputs of records are read at once, so all use the same array. */
   readonly #recordOutputs: OperatorOutput[] = [];
-  readonly #keptOutputs: { event: typeof NO_EVENT; topic: null; kept: KeptValue }[] = [];
 
   /** @param states  of the steps that have one @param table  for the others */
   constructor(parts: StreamParts, states: readonly StepState[], table: StepState) {
     const { erasedKeys } = parts;
     this.parts = parts;
+    this.watermarkMs = -Infinity;
     this.isErased = (key, item) =>
       erasedKeys?.isEmpty === false && erasedKeys.has(key, item.timeMs, this.isInResult ? this : this.scope);
     this.steps = parts.steps.map((placed) => new LinkedStep(placed, states[placed.stateAt] ?? table, this));
@@ -76,8 +70,7 @@ export class Run {
       for (const { at, side } of node.consumers) own.consumers.push({ to: this.stepAt(at), side });
       for (const { at, lagMs } of upstream) own.upstream.push({ from: this.stepAt(at), lagMs });
     }
-    this.#timed = this.stateful.filter(({ step }) => step.outlook !== undefined);
-    this.#held = this.stateful.filter(({ upstream }) => upstream.length > 0);
+    this.#hasLimits = this.stateful.some(({ upstream }) => upstream.length > 0);
   }
 
   stepAt(at: number): LinkedStep {
@@ -105,7 +98,7 @@ export class Run {
         linked.partition = partition;
         linked.nowMs = nowMs;
       }
-    if (this.#held.length > 0) this.#beginLimits();
+    if (this.#hasLimits) this.look(-Infinity, 'first');
   }
 
   /** Its outputs. @param input  its event, or null for a tick */
@@ -117,29 +110,15 @@ export class Run {
 
   // Outputs
 
-  /** The output leaves the steps: an event for a topic, a kept value, a discard or a failure. */
-  add(output: OperatorOutput): void {
-    if (this.outputs.length >= CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
-    this.outputs.push(output);
-  }
-
-  keep(kept: KeptValue): void {
-    const { outputs } = this;
-    const isReused = outputs === this.#recordOutputs && outputs.length <= this.#keptOutputs.length;
-    const output = (isReused && this.#keptOutputs[outputs.length]) || { event: NO_EVENT, topic: null, kept };
-    output.kept = kept;
-    if (isReused) this.#keptOutputs[outputs.length] = output;
-    this.add(output);
-  }
-
   setAside(node: Node, { item, discard, discarded, isPartly }: Refused, side: number): void {
     const isOfResult = this.isInResult;
     const ofStep = { ...discard, step: node.at, isOfResult, detail: `step ${node.name}: ${discard.detail}` };
     const output = { event: eventOf(shown(item)), topic: discarded ?? null, discard: ofStep };
-    this.add(output);
+    this.stepAt(node.at).leave(output);
     if (discarded !== undefined) return;
     this.refusals ??= new Map();
-    this.refusals.set(output, { node, side, item, isOfResult, isPartly });
+    // A step may only have borrowed the item.
+    this.refusals.set(output, { node, side, item: item.copy(item.value), isOfResult, isPartly });
   }
 
   // Bounds
@@ -147,7 +126,7 @@ export class Run {
   /** Whether a result that can wait has to. */
   takesNoResult(): boolean {
     // Time counts only for due results of the one step with state. Otherwise the order of outputs would depend on speed.
-    return this.#isFull() || (this.isInResult && this.stateful.length === 1 && this.#isTimeUp());
+    return this.#isFull(this.isInResult && this.stateful.length === 1);
   }
 
   /** @throws RangeError if no transaction could take them */
@@ -156,12 +135,10 @@ export class Run {
       throw new RangeError(`more than ${CHANGES_MAX} changes of the state at once`);
   }
 
-  #isFull(): boolean {
-    return this.outputs.length + (this.scope.state.changedKeys ?? 0) - this.#changedBefore >= CHANGES_ENOUGH;
-  }
-
-  #isTimeUp(): boolean {
-    return this.hasResults && this.scope.isTimeUp?.() === true;
+  #isFull(countsTime: boolean): boolean {
+    const { scope } = this;
+    if (this.outputs.length + (scope.state.changedKeys ?? 0) - this.#changedBefore >= CHANGES_ENOUGH) return true;
+    return countsTime && this.hasResults && scope.isTimeUp?.() === true;
   }
 
   // Time
@@ -170,90 +147,63 @@ export class Run {
   restart(watermarkMs: number): void {
     this.watermarkMs = watermarkMs;
     for (const { step, state } of this.stateful) step.onRestart?.(state);
-    this.#beginLimits();
+    this.look(-Infinity, 'first');
   }
 
-  /** Reads the outlook of each step whose state has changed. @returns no step has work before this time */
-  look(): number {
-    let firstMs = Infinity;
-    for (let at = 0; at < this.#timed.length; at += 1) {
-      const linked = this.#timed[at] as LinkedStep;
+  /**
+   * Reads the outlook of each step whose state has changed, and sets the limits of the later ones. Those stay while a value or a piece of
+   * results is on its way.
+   * @param when  `first` at the start of an event or tick
+   * @returns the last step that has work at this time, which no step before it holds up
+   */
+  look(timeMs = -Infinity, when?: 'first'): LinkedStep | null {
+    let last: LinkedStep | null = null;
+    let dueMs = Infinity;
+    for (let at = 0; at < this.stateful.length; at += 1) {
+      const linked = this.stateful[at] as LinkedStep;
       const { counters } = linked.state;
-      if (linked.version !== (linked.isByNames ? counters.headChanges : counters.changes)) linked.look();
-      if (linked.dueMs < firstMs) firstMs = linked.dueMs;
-    }
-    return firstMs;
-  }
-
-  /** As of the last `look`. They stay while a value or a piece of results is on its way. */
-  setLimits(): void {
-    for (let at = 0; at < this.#held.length; at += 1) {
-      const linked = this.#held[at] as LinkedStep;
-      linked.limitMs = Infinity;
+      if (linked.isTimed && linked.version !== (linked.isByNames ? counters.headChanges : counters.changes))
+        linked.look();
+      let limitMs = Infinity;
       for (let index = 0; index < linked.upstream.length; index += 1) {
         const { from, lagMs } = linked.upstream[index] as LinkedStep['upstream'][number];
-        linked.limitMs = Math.min(linked.limitMs, from.pendingMs - lagMs);
+        limitMs = Math.min(limitMs, from.pendingMs - lagMs);
       }
+      linked.limitMs = limitMs;
+      if (when === 'first') linked.firstLimitMs = limitMs;
+      if (linked.dueMs < dueMs) dueMs = linked.dueMs;
+      if (linked.dueMs <= timeMs && linked.dueMs <= limitMs) last = linked;
     }
-  }
-
-  #beginLimits(): void {
-    this.look();
-    this.setLimits();
-    for (let at = 0; at < this.#held.length; at += 1) {
-      const linked = this.#held[at] as LinkedStep;
-      linked.firstLimitMs = linked.limitMs;
-    }
+    this.dueMs = dueMs;
+    return last;
   }
 
   /** Does what is due at this time. @returns whether more is due */
   advance(watermarkMs: number): boolean {
     this.reachedMs = -Infinity;
     // The event may have closed windows already. As many again would not fit, and would be stored in the backlog.
-    for (let taken = this.outputs.length; this.look() <= watermarkMs;) {
-      const linked = this.#lastDue(watermarkMs);
-      if (linked === null) break;
-      if (taken >= DUE_MAX || this.#isFull() || this.#isTimeUp()) return true;
+    for (let taken = this.outputs.length; ;) {
+      const linked = this.look(watermarkMs);
+      if (linked === null) return false;
+      if (taken >= DUE_MAX || this.#isFull(true)) return true;
       const { dueMs, given } = linked;
       this.reachedMs = Math.max(this.reachedMs, dueMs);
       // Idle time counts only as far as it has closed something, so that it makes no other value late.
-      this.watermarkMs = Math.max(this.watermarkMs, dueMs);
-      linked.enter(0);
       linked.watermarkMs = dueMs;
-      this.#takeDue(linked);
+      if (dueMs > this.watermarkMs) this.watermarkMs = linked.watermarkMs;
+      linked.takeDue();
       taken += Math.max(1, linked.given - given);
-    }
-    return false;
-  }
-
-  /** The last step that has work at this time, which no step before it holds up. */
-  #lastDue(timeMs: number): LinkedStep | null {
-    if (this.#held.length > 0) this.setLimits();
-    for (let at = this.#timed.length - 1; at >= 0; at -= 1) {
-      const linked = this.#timed[at] as LinkedStep;
-      if (linked.dueMs <= timeMs && linked.dueMs <= linked.limitMs) return linked;
-    }
-    return null;
-  }
-
-  #takeDue(linked: LinkedStep): void {
-    this.isInResult = true;
-    try {
-      linked.step.takeDue?.(linked);
-    } catch (cause) {
-      throw errorIn(linked.node.name, cause);
     }
   }
 
   /** Lets the steps clean up their state, at a tick after which nothing is due. */
   tidy(): void {
     this.look();
-    this.setLimits();
     for (const linked of this.stateful.filter(({ step }) => step.tidies)) {
       linked.enter(0);
       linked.isTidying = true;
       try {
-        this.#takeDue(linked);
+        linked.takeDue();
       } finally {
         linked.isTidying = false;
       }

@@ -1,4 +1,4 @@
-/** What a step may store of a value, and how it gets that back. An entry of the state is JSON, and never changes in place. */
+/** What a step may store of a value, and how it gets that back. An entry of the state is JSON, and no function may change it in place. */
 
 import { copyOf, survivesJson, unstorableIn } from '../../core/events/operators/state-values.ts';
 import { changeOf, hasJsonForm } from '../../core/kit/plain-data.ts';

@@ -5,7 +5,7 @@
  * A row has only its cells in memory, and goes with the last one. It is *whole* once it knows that the disk has no others.
  */
 
-import { Cell, Family, type FamilyPlace, type Opener, pastPrefix } from './cells.ts';
+import { Cell, Family, type FamilyPlace, FLAGS, type Opener, pastPrefix } from './cells.ts';
 import { timeKey } from './event-clock.ts';
 import { FIRST_MS, TIME_LENGTH, TimedCells, TimedFamily, timeAt } from './timed-cells.ts';
 
@@ -28,6 +28,9 @@ export class NamedRows extends Family {
   readonly #rows = new Map<string, NamedRow>();
   /** See `begin`. */
   #begun: string | null = null;
+  /** The cells of a row often get their names together. */
+  #lastId: string | null = null;
+  #lastLead = '';
 
   static opener(ownPrefix: string, names: RowNames): Opener<NamedRows> {
     return ({ table, prefix }) => table.family(prefix + ownPrefix, (place) => new NamedRows(place, names));
@@ -50,7 +53,7 @@ export class NamedRows extends Family {
     if (cell === undefined && this.part.onDisk > 0 && !(row?.isWhole ?? id === this.#begun))
       cell = this.table.named(this.#nameAt(id, name, tail));
     if (cell?.value === undefined) return undefined;
-    cell.isUsed = true;
+    cell.flags |= FLAGS.used;
     return cell as Cell<Value>;
   }
 
@@ -151,11 +154,15 @@ export class NamedRows extends Family {
   }
 
   #leadOf(id: string): string {
-    return this.#names === '<name>' ? this.prefix : this.prefix + id + SEPARATOR;
+    this.#lastId = id;
+    this.#lastLead = this.#names === '<name>' ? this.prefix : this.prefix + id + SEPARATOR;
+    return this.#lastLead;
   }
 
   #nameAt(id: string, name: string, tail: string): string {
-    return this.#leadOf(id) + name + (this.#names === '<row>\0<name>\0<tail>' ? SEPARATOR + tail : '');
+    if (this.#names === '<name>') return this.prefix + name;
+    const lead = id === this.#lastId ? this.#lastLead : this.#leadOf(id);
+    return this.#names === '<row>\0<name>' ? lead + name : `${lead}${name}${SEPARATOR}${tail}`;
   }
 }
 
@@ -185,8 +192,17 @@ export class TimedRows extends TimedFamily {
   between<Value>(id: string, fromMs: number, toMs: number, max = Infinity): readonly Cell<Value>[] {
     if (this.part.onDisk > 0) this.#load(id, fromMs, toMs, max);
     const cells = this.#rows.get(id)?.between(Math.round(fromMs), Math.round(toMs), max) ?? NO_CELLS;
-    for (let at = 0; at < cells.length; at += 1) (cells[at] as Cell).isUsed = true;
+    for (let at = 0; at < cells.length; at += 1) (cells[at] as Cell).flags |= FLAGS.used;
     return cells as readonly Cell<Value>[];
+  }
+
+  /** The cell of a row that has exactly one. Null for an empty row, and undefined if you have to ask `between`. */
+  only<Value>(id: string): Cell<Value> | null | undefined {
+    const row = this.#rows.get(id);
+    if (this.part.onDisk > 0 && row?.isWhole !== true) return undefined;
+    if (row?.first === undefined) return null;
+    row.first.flags |= FLAGS.used;
+    return row.size === 1 ? (row.first as Cell<Value>) : undefined;
   }
 
   /** Whether `between` would find at least so many. */

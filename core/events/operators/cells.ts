@@ -3,20 +3,45 @@
  *
  * A *family* finds the cells that share a prefix without their names: by time (time-index.ts), or by key (cell-rows.ts). It has every such
  * cell that is in memory, and the table tells it of each that comes or goes, by whatever way. A cell that a family adds gets its name only
- * when somebody could ask for that, or when its batch ends. So one that comes and goes in between costs little more than its object.
+ * when somebody could ask for that, or when its batch ends. So one that comes and goes in between costs little, and its object is reused.
+ *
+ * A value that a step has made in this batch, and that nothing else may hold on to, is a *draft*. Only a draft changes in place (E549).
  */
 
 import { shareNumbers } from '../../kit/shared-numbers.ts';
 import type { FirstKey, StateStore } from './state-store.ts';
 
-const [LISTED, STORED, PINNED] = [1, 2, 4];
+/** The bits of `Cell.flags`. */
+export const FLAGS = {
+  /** The sorted keys have its name. */
+  listed: 1,
+  /** The copy has its name. */
+  stored: 2,
+  /** It never leaves memory, even without a value. */
+  pinned: 4,
+  /** It is in its family's `unnamed`. */
+  unnamed: 8,
+  /** It is in its family's `spares`. */
+  spare: 16,
+  /** The copy lacks its committed value. */
+  unsaved: 32,
+  /** It had no value before the batch that has last changed it. */
+  wasAbsent: 64,
+  /** Its `bytes` is a guess, or that of an earlier value. */
+  unmeasured: 128,
+  /** Since `evict` last came by. */
+  used: 256,
+} as const;
 
 /**
  * A handle is valid while its cell has a value. Once it is deleted or evicted, look it up again. Only a pinned cell is always valid.
- * Never change a value in place. All members but `value`, `set` and the place in its family are the table's.
+ * A family by time may reuse a deleted cell in a later event, so check the place of one that you hold for longer.
+ * Change only a draft in place. All fields but `value`, `draft` and the place in its family are the table's.
  */
 export class Cell<Value = unknown> {
   declare value: Value | undefined;
+  /** Set while the value is a draft: what its step has noted with it. Any other change, an undo of that, and the end of the batch clear it. */
+  declare draft: unknown;
   declare family: Family;
   /** Its place in its family. Each kind uses some of these, and a step may note in the others what its name says. */
   declare row: string;
@@ -25,75 +50,68 @@ export class Cell<Value = unknown> {
   declare tail: string;
   /** Its name in the table. Null while only its family knows it. */
   declare name: string | null;
+  /** Its committed value, while the copy lacks that. */
+  declare committed: unknown;
   declare bytes: number;
   /** The batch that has last changed it, and has not undone that. */
   declare changedIn: number;
-  /** Whether it had no value before that batch. */
-  declare wasAbsent: boolean;
-  /** Whether `bytes` is a guess, or that of an earlier value. */
-  declare isUnmeasured: boolean;
-  /** Since `evict` last came by. */
-  declare isUsed: boolean;
-  /** What only concerns a cell with a name shares one field. */
-  declare private flags: number;
+  /** A table may have millions of cells, so their marks share one field. */
+  declare flags: number;
 
   constructor(family: Family) {
     this.value = undefined;
+    this.draft = undefined;
     this.family = family;
     this.row = '';
     this.timeMs = 0;
     this.rest = '';
     this.tail = '';
     this.name = null;
+    this.committed = undefined;
     this.bytes = 0;
     this.changedIn = 0;
-    this.wasAbsent = true;
-    this.isUnmeasured = false;
-    this.isUsed = false;
-    this.flags = 0;
+    this.flags = FLAGS.wasAbsent;
   }
 
-  /** Whether the sorted keys have its name. */
-  get isListed(): boolean {
-    return (this.flags & LISTED) !== 0;
-  }
-
-  set isListed(is: boolean) {
-    this.flags = is ? this.flags | LISTED : this.flags & ~LISTED;
-  }
-
-  /** Whether the copy has its name. */
   get isStored(): boolean {
-    return (this.flags & STORED) !== 0;
+    return (this.flags & FLAGS.stored) !== 0;
   }
 
-  set isStored(is: boolean) {
-    this.flags = is ? this.flags | STORED : this.flags & ~STORED;
-  }
-
-  /** It never leaves memory, even without a value. */
-  get isPinned(): boolean {
-    return (this.flags & PINNED) !== 0;
-  }
-
-  set isPinned(is: boolean) {
-    this.flags = is ? this.flags | PINNED : this.flags & ~PINNED;
-  }
-
-  /** @param value  undefined deletes it @throws StateFullError, and changes nothing then */
-  set(value: Value | undefined): void {
+  /**
+   * @param value  undefined deletes it
+   * @param draft  makes the value a draft, if the table allows those
+   * @throws StateFullError, and changes nothing then
+   */
+  set(value: Value | undefined, draft?: unknown): void {
     const { table, part } = this.family;
     // A hot cell changes many times in a batch, and only the first time concerns the table.
-    if (value === undefined || this.value === undefined || this.changedIn !== table.batch)
-      return table.change(this, value);
-    const { journal, journalEnd } = table;
-    journal[journalEnd] = this;
-    journal[journalEnd + 1] = this.value;
-    journal[journalEnd + 2] = this.changedIn;
-    table.journalEnd = journalEnd + 3;
-    part.changes += 1;
-    this.value = value;
-    this.isUnmeasured = true;
+    if (value === undefined || this.value === undefined || this.changedIn !== table.batch) table.change(this, value);
+    else {
+      const { journal } = table;
+      journal[table.journalEnd++] = this;
+      journal[table.journalEnd++] = this.value;
+      journal[table.journalEnd++] = this.changedIn;
+      part.changes += 1;
+      this.value = value;
+      this.flags |= FLAGS.unmeasured;
+    }
+    this.draft = table.isExact || table.guardsValues ? undefined : draft;
+  }
+
+  /**
+   * Call it before you change fields of its draft, or of an object in there. An undo restores them. No outlook may depend on them.
+   * @param names  of an array, such as `'0'`
+   */
+  beforeEdit(object: object, names: readonly string[]): void {
+    const { table } = this.family;
+    const { journal } = table;
+    for (let at = 0; at < names.length; at += 1) {
+      const name = names[at] as string;
+      journal[table.journalEnd++] = object;
+      journal[table.journalEnd++] = (object as Record<string, unknown>)[name];
+      journal[table.journalEnd++] = name;
+    }
+    this.flags |= FLAGS.unmeasured;
   }
 }
 
@@ -110,6 +128,8 @@ export class TablePart {
   changes = 0;
   /** Those of them by which a timer has got another oldest entry, or a plain cell has come or gone. */
   headChanges = 0;
+  /** Counts the changes of its plain cells by name, and their undos. */
+  plainChanges = 0;
   /** Each has a prefix of its own. */
   readonly families: Family[] = [];
   plain: PlainCells | null = null;
@@ -132,6 +152,8 @@ export class TablePart {
 /** What cells and families use of their table. state-table.ts explains these. */
 export interface CellTable extends Pick<StateStore, 'range'> {
   readonly batch: number;
+  readonly isExact: boolean;
+  readonly guardsValues: boolean;
   readonly journal: unknown[];
   journalEnd: number;
   family<Kind extends Family>(prefix: string, create: (place: FamilyPlace) => Kind): Kind;
@@ -155,6 +177,8 @@ export abstract class Family {
   readonly prefix: string;
   /** Those that have come since it last gave names. Some may have gone again. */
   readonly unnamed: Cell[] = [];
+  /** Cells that have come and gone in earlier events of this batch, for a family that reuses them. */
+  readonly spares: Cell[] | null = null;
   /** Those with a name whose coming or going the sorted keys have yet to follow. */
   readonly unlisted = new Set<Cell>();
   /** The guess for a new cell: about the most that its latest cells have measured. */

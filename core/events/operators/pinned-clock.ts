@@ -15,8 +15,8 @@ export type StepClock = Pick<EventClock, 'observeValue' | 'atTick' | 'finalMs' |
 /** `heldMs` is missing if it is the later of the other two. */
 type Entry = readonly [newestMs: number, atMs: number, floorMs?: number, heldMs?: number];
 
-/** The last entry for a usual value. All windows of one event share it. */
-let usual: Entry = [NEVER, NEVER];
+/** All fields of an entry. */
+const FIELDS = ['0', '1', '2', '3'];
 
 export const pinnedClock: StepClock = {
   observeValue(state, timeMs, nowMs) {
@@ -44,9 +44,14 @@ export function observeIn(cell: Cell, { timeMs }: { timeMs: number }, step: { wa
   const isUsual = entry?.length === 4 && timeMs > entry[0] && timeMs > watermarkMs && watermarkMs > NEVER;
   if (!isUsual || watermarkMs < Math.max(entry[2] as number, entry[3] as number))
     return raiseClock(cell, timeMs, watermarkMs, watermarkMs, nowMs);
-  if (usual[0] !== timeMs || usual[1] !== nowMs || usual[2] !== watermarkMs)
-    usual = [timeMs, nowMs, watermarkMs, watermarkMs];
-  cell.set(usual);
+  // As a list of any values, it shares its numbers with the event.
+  const next = (cell.draft === undefined ? [null, null, null, null] : entry) as unknown[];
+  if (next === (entry as unknown)) cell.beforeEdit(next, FIELDS);
+  else cell.set(next, true);
+  next[0] = timeMs;
+  next[1] = nowMs;
+  next[2] = watermarkMs;
+  next[3] = watermarkMs;
   return watermarkMs;
 }
 

@@ -13,7 +13,9 @@ const ENTRY_BYTES = 200;
 
 /** An estimate of the memory that an entry of a table takes. */
 export function entryBytes(key: string, value: unknown): number {
-  return value === undefined ? 0 : ENTRY_BYTES + key.length + bytesOf(value);
+  if (value === undefined) return 0;
+  // A member of a set has only a count.
+  return ENTRY_BYTES + key.length + (typeof value === 'number' ? BYTES.boxed : bytesOf(value));
 }
 
 /** An estimate of the memory that a value takes. */
@@ -75,13 +77,14 @@ export function unstorableIn(value: unknown, what: string): string | null {
 export function copyOf<Value>(value: Value, isShared?: (object: object) => boolean): Value {
   if (typeof value !== 'object' || value === null) return value;
   if (isShared?.(value)) return value;
-  if (isFlat(value)) return Object.isFrozen(value) ? value : { ...value };
+  if (isFlat(value)) return { ...value };
   return copyAt(value, { copies: new Map(), isShared }, 0) as Value;
 }
 
-/** Most values have no object inside, and need no list of copies. */
-function isFlat(value: object): boolean {
-  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+/** Whether a spread gives what `copyOf` does. Most values have no object inside. */
+export function isFlat(value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false;
+  if (Object.getPrototypeOf(value) !== Object.prototype || Object.isFrozen(value)) return false;
   const members = value as Record<string, unknown>;
   for (const name in members) if (typeof members[name] === 'object' && members[name] !== null) return false;
   return true;

@@ -3,7 +3,7 @@
  * no search. They lie in chunks, so that one in between moves few others.
  */
 
-import { Cell, Family } from './cells.ts';
+import { Cell, Family, FLAGS } from './cells.ts';
 
 const CHUNK_MAX = 256;
 /** The first cell gets a chunk of its own, so nothing is added to this one. */
@@ -48,8 +48,11 @@ export class TimedCells {
     const place = cell === this.first ? 0 : this.#search(cell.timeMs, cell.rest);
     const chunk = chunks[this.#at] as Cell[];
     if (place === 0) chunk.shift();
-    else if (place === chunk.length - 1) chunk.pop();
-    else chunk.splice(place, 1);
+    else {
+      // `splice` would make an array of it.
+      for (let at = place + 1; at < chunk.length; at += 1) chunk[at - 1] = chunk[at] as Cell;
+      chunk.pop();
+    }
     if (chunk.length === 0 && chunks.length > 1) chunks.splice(this.#at, 1);
     this.first = (chunks[0] as Cell[])[0];
     this.size -= 1;
@@ -130,6 +133,7 @@ export function timeAt(name: string, position: number): number {
 
 /** A family whose cells have a time in their names. */
 export abstract class TimedFamily extends Family {
+  override readonly spares: Cell[] = [];
   /** No deleted cell with a name is later. New cells usually are, so the family need not remember those. */
   #deletedUntilMs = -Infinity;
 
@@ -141,8 +145,10 @@ export abstract class TimedFamily extends Family {
 
   /** For a place at which it has no cell. @param isNew  false if the disk may have one */
   protected create(row: string, timeMs: number, rest: string, value: unknown, isNew: boolean): Cell {
-    const cell = new Cell(this);
+    const cell = this.spares.pop() ?? new Cell(this);
+    cell.flags &= ~FLAGS.spare;
     cell.row = row;
+    cell.tail = '';
     cell.timeMs = timeMs;
     cell.rest = rest;
     const isUnique = isNew && timeMs > this.#deletedUntilMs && timeMs <= END_OF_TIME_MS;

@@ -5,7 +5,7 @@
  */
 
 import { type CloudEvent, keyOf } from '../envelope/envelope.ts';
-import { eventTimeMs, newestMsOf } from '../operators/event-clock.ts';
+import { eventTimeMs } from '../operators/event-clock.ts';
 import type { StateTable } from '../operators/state-table.ts';
 import type { TimedOperator } from '../operators/timed-operator.ts';
 import type { Lateness, NamedEvent } from './late-events.ts';
@@ -29,10 +29,8 @@ export class TimeMovers {
   /** The only one that may have a whole event. */
   #last: Mover | null = null;
 
-  /** Call it if an event has changed a clock's entry. @param before  the entry that it had */
-  note(table: StateTable, before: unknown, after: unknown, event: Mover['event'], key: string | null, nowMs: number) {
-    const timeMs = newestMsOf(after);
-    if (timeMs === newestMsOf(before)) return;
+  /** Call it if an event has changed a clock's newest time. @param timeMs  the new one */
+  note(table: StateTable, timeMs: number, event: Mover['event'], key: string | null, nowMs: number) {
     const mover = this.#movers.get(table) ?? this.#movers.getOrInsert(table, new Mover());
     if (mover !== this.#last) this.releaseEvent();
     this.#last = mover;

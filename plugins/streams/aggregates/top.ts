@@ -7,6 +7,7 @@
 
 import { isMissing } from '../../../core/events/envelope/parts.ts';
 import { TextCache } from '../../../core/kit/text-cache.ts';
+import type { Item } from '../item.ts';
 import type { UserFunction } from '../step.ts';
 import type { AggregatePieces, SetId } from '../windows/pieces.ts';
 import { type Aggregate, type Spilled, spilling } from '../windows/spilling.ts';
@@ -21,8 +22,10 @@ interface Ranking extends Spilled {
   readonly leaders: readonly Weighted[];
 }
 
+/** Gives a value's `Weighted`, or undefined if the rule leaves it out. @param ranked  what `of` has returned */
+export type Weigh = (ranked: unknown, value: unknown, item: Item) => Weighted | undefined;
+
 interface Weighing {
-  readonly of: UserFunction;
   readonly weightOf: UserFunction | null;
   /** Whether the step orders all totals, and not only the leaders. */
   readonly mayFall: boolean;
@@ -35,12 +38,10 @@ const PIECES = new TextCache((text) => JSON.stringify(text));
 /** No longer string is cached. */
 const CACHED_CHARS_MAX = 200;
 
-/** Returns the function that gives a value's `Weighted`, or undefined if the rule leaves it out. */
-export function weighing(name: string, { of, weightOf, mayFall }: Weighing): UserFunction {
+export function weighing(name: string, { weightOf, mayFall }: Weighing): Weigh {
   const what = `${name}.weight`;
-  return (value, item): Weighted | undefined => {
-    const ranked = of(value, item) ?? null;
-    if (ranked === null) return undefined;
+  return (ranked, value, item) => {
+    if (ranked === undefined || ranked === null) return undefined;
     if (weightOf === null && typeof ranked === 'string' && ranked.length <= CACHED_CHARS_MAX)
       return UNWEIGHTED.of(ranked);
     const weight = weightOf === null ? 1 : checkedWeight(weightOf(value, item), what);
@@ -77,7 +78,7 @@ export function topOfWindow(max: number): Aggregate {
       if (known === undefined) pieces.add(sets[0], piece, share);
       else known.set(share);
       const total = sets.length === 1 ? share : totalOf(sets, piece, pieces);
-      const next = raised(leaders, text, total, max);
+      const next = total < (leaders[max - 1]?.[1] ?? 0) ? leaders : raised(leaders, text, total, max);
       return next === state.leaders && !isNew ? state : { sets, count: count + Number(isNew), leaders: next };
     },
     // It reads the smaller session, so a value is read again only when its session has doubled.

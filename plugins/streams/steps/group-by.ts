@@ -191,7 +191,7 @@ class GroupedTable implements Step {
   }
 
   #emit(node: StepNode, groups: ReadonlySet<string>, times: GroupTimes): void {
-    const version = groups.size === 0 ? '' : String(nextNumber(node.state));
+    const version = groups.size === 0 ? 0 : nextNumber(node.state);
     const cells = opened(node.state, groupCells);
     const results = Array.from(groups, (key) => this.#resultOf(cells, { key, timeMs: times.of(key) }, version));
     times.store();

@@ -33,7 +33,7 @@ import {
 import { storable } from '../stored.ts';
 import { EarlierResults, keyOfEarlierResult } from './earlier-results.ts';
 import { History, keyOfHistoryEntry, spanOf } from './history.ts';
-import { type Build, KeptResult, lastingLetterOf } from './kept-result.ts';
+import { type Build, KeptOutput, KeptResult, lastingLetterOf } from './kept-result.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
 import { lowestRankAfter, type Origin } from './origin.ts';
 import { objectIn } from './rules.ts';
@@ -116,7 +116,7 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
   const plainTopics = plainTopicsOf(setup);
   const expire = (node: StepNode, { key, atMs, rankMs }: Expiry, change?: HistoryChange): void => {
     const item = ownItem(context, 'expiry', { value: null, key, timeMs: atMs, id: `${key}@${atMs}` }, rankMs);
-    node.keep(new KeptItem(table, item, null, place, change));
+    node.leave(new KeptItem(table, item, null, place, change));
   };
   const push = (item: Item, node: StepNode): void => {
     if (item.key === '') return node.refuse(withoutKey(item, discarded));
@@ -124,25 +124,27 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     times?.put(node.state, item.key, null, item.timeMs);
     // `scan` has already checked a total that it lends.
     const { lent } = item;
-    if (lent !== undefined) return node.keep(keptDraft(table, item, lent, place));
+    if (lent !== undefined) return node.leave(keptDraft(table, item, lent, place));
     const value = storable(item.value, 'the value');
     const mayLack = plainTopics !== null && (node.state.limits.lacked ?? node.state.outdatedMs) !== undefined;
     const own = mayLack ? markedIfReplaced(item, plainTopics, node.state) : item;
     earlier?.add(withValue(own, value), node.state);
     const kept = new KeptItem(table, own, value, place, history?.add(item.key, spanOf(item), node));
-    node.keep(kept);
+    node.leave(kept);
   };
   const drop = ({ item, fromMs }: Drop, node: StepNode): void => {
     if (fromMs === -Infinity) return push(item, node);
     const removal = new KeptItem(table, item, item.value, place, history?.add(item.key, spanOf(item), node));
     Object.assign(removal, { fromMs, earlier: earlier?.remove(item, node) });
-    node.keep(removal);
+    node.leave(removal);
   };
   const pushLazy = (result: LazyResult, node: StepNode): void => {
     const { key, timeMs, window } = result;
     times?.put(node.state, key, null, timeMs);
     const change = window === null ? undefined : history?.addEarly(key, window, node);
-    node.keep(result.keptIn(table, place, change));
+    const kept = result.keptIn(table, place, change);
+    result.mayRepeat = times === null && kept === result && (change === undefined || change.drops.length === 0);
+    node.leave(kept);
   };
   const ofTimes = times?.members('time of the kept value');
   return {
@@ -172,7 +174,8 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
 }
 
 /** Its members are declared, so that each is written once. */
-class KeptItem implements KeptValue {
+class KeptItem extends KeptOutput implements KeptValue {
+  declare readonly kept: KeptValue;
   declare readonly table: string;
   declare readonly key: string;
   declare readonly value: unknown;
@@ -183,6 +186,8 @@ class KeptItem implements KeptValue {
 
   /** @param value  a copy of the item's @param place  where the redrive of its dead letter continues */
   constructor(table: string, item: Item, value: unknown, place: string, history: HistoryChange | undefined) {
+    super();
+    this.kept = this;
     this.table = table;
     this.key = item.key;
     this.value = value;
@@ -206,7 +211,7 @@ const buildDraft: Build<Item, LentValue> = ({ source, detail }) => ({
   item: source.copy(detail.read()),
 });
 
-function keptDraft(table: string, item: Item, lent: LentValue, place: string): KeptValue {
+function keptDraft(table: string, item: Item, lent: LentValue, place: string): KeptOutput {
   if (mayBeTooLarge(lent.charsMax)) lent.expectRead();
   const kept = new KeptResult(item, null, lent.charsMax, buildDraft, item, lent).keptIn(table, place, undefined);
   return isPartial(item) ? Object.assign(kept, { partial: true }) : kept;

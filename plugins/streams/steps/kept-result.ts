@@ -1,30 +1,45 @@
 /** A result that is built only if `keep` still has it at the end of its batch (E726). One object is both the result and the kept value. */
 
-import type { CloudEvent } from 'threadkeeper/plugin';
+import type { CloudEvent, OperatorOutput } from 'threadkeeper/plugin';
 import type { HistoryChange, KeptValue } from '../../../core/events/state/kept-values.ts';
 import { shareNumbers } from '../../../core/kit/shared-numbers.ts';
 import { type Item, withOwnValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
 import type { LazyResult, Result } from '../step.ts';
 
-/** Builds a result from what its step has given it. None of that may ever change. */
+/** A kept value is its own output, so that costs no second object. */
+export abstract class KeptOutput implements OperatorOutput {
+  /** Every output needs an event. For a kept value, nothing reads it. */
+  declare readonly event: CloudEvent;
+  declare readonly topic: null;
+  declare readonly kept: KeptValue;
+}
+
+Object.assign(KeptOutput.prototype, {
+  event: { specversion: '1.0', id: 'kept', source: '/', type: 'kept' },
+  topic: null,
+});
+
+/** Builds a result from what its step has given it. Of that, only a draft may change. */
 export type Build<Source, Detail> = (result: KeptResult<Source, Detail>) => Result;
 
-/** Nearly each value makes one. So it has no closure, and its members are only declared, which saves writing them twice. */
-export class KeptResult<Source, Detail> implements LazyResult, KeptValue {
+/** Many values make one. So it has no closure, and its members are only declared, which saves writing them twice. */
+export class KeptResult<Source, Detail> extends KeptOutput implements LazyResult, KeptValue {
   declare readonly type: 'lazy';
   declare readonly key: string;
-  declare readonly timeMs: number;
-  declare readonly rankMs: number;
-  declare readonly charsMax: number;
+  declare timeMs: number;
+  declare rankMs: number;
+  declare charsMax: number;
   declare readonly window: LazyResult['window'];
   declare readonly source: Source;
-  declare readonly detail: Detail;
+  declare detail: Detail;
   declare readonly make: Build<Source, Detail>;
   declare table: string;
   /** Where the redrive of its dead letter continues. Empty until a `keep` has it. */
   declare place: string;
   declare history: HistoryChange | undefined;
+  declare mayRepeat: boolean;
+  declare readonly kept: KeptValue;
 
   constructor(
     { key, timeMs }: Pick<Item, 'key' | 'timeMs'>,
@@ -34,6 +49,8 @@ export class KeptResult<Source, Detail> implements LazyResult, KeptValue {
     source: Source,
     detail: Detail,
   ) {
+    super();
+    this.kept = this;
     this.type = 'lazy';
     this.key = key;
     this.timeMs = timeMs;
@@ -46,16 +63,17 @@ export class KeptResult<Source, Detail> implements LazyResult, KeptValue {
     this.table = '';
     this.place = '';
     this.history = undefined;
+    this.mayRepeat = false;
   }
 
   build(): Result {
     return this.make(this);
   }
 
-  keptIn(table: string, place: string, history: HistoryChange | undefined): KeptValue {
+  keptIn(table: string, place: string, history: HistoryChange | undefined): KeptResult<Source, Detail> {
     // Several tables may keep one result.
-    const own =
-      this.place === '' ? this : new KeptResult(this, this.window, this.charsMax, this.make, this.source, this.detail);
+    const isFree = this.place === '' || (this.place === place && this.history === history);
+    const own = isFree ? this : new KeptResult(this, this.window, this.charsMax, this.make, this.source, this.detail);
     own.table = table;
     own.place = place;
     own.history = history;

@@ -27,7 +27,8 @@ export class LongSessions {
   }
 
   look({ partition, watermarkMs }: StepScope, starts: Timer): void {
-    const first = watermarkMs - starts.firstMs >= LONG_MS ? starts.first() : undefined;
+    const isLong = watermarkMs - starts.earliestMs >= LONG_MS && watermarkMs - starts.firstMs >= LONG_MS;
+    const first = isLong ? starts.first() : undefined;
     if (first === undefined) {
       if (this.#byPartition.size > 0) this.#byPartition.delete(partition);
       return;

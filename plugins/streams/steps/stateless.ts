@@ -1,7 +1,7 @@
 /** The steps without state, between `from` and `to`. */
 
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { type Item, ItemContext, keepsRecord, withId, withKey, withValue } from '../item.ts';
+import { type Item, ItemContext, keepsRecord, withId, withValue } from '../item.ts';
 import { passDrop, type Step, type StepKind, type StepPlan, synchronous, userFunction } from '../step.ts';
 
 /** It also ends an endless generator. */
@@ -74,7 +74,9 @@ export const keyBy = {
     const keyOf = userFunction(given, 'its argument');
     return stateless((item, node) => {
       const key = keyIn(keyOf(item.value, item), 'the key');
-      if (!node.isErased(key, item)) node.next(withKey(item, key));
+      if (node.isErased(key, item)) return;
+      item.key = key;
+      node.next(item);
     });
   },
 } satisfies StepKind;

@@ -1,14 +1,16 @@
 /** Turns the results of the step `window` into items. An early result that only `keep` reads is built later, if at all (E726). */
 
 import type { StateStore } from 'threadkeeper/plugin';
-import { charsMaxOf } from '../../../core/events/state/kept-values.ts';
+import type { Cell } from '../../../core/events/operators/cells.ts';
+import { charsMaxOf, mayBeTooLarge } from '../../../core/events/state/kept-values.ts';
 import { type Item, ownItem, withCause } from '../item.ts';
 import { asPartial } from '../partial.ts';
 import type { LazyResult, Result, StepSetup } from '../step.ts';
 import type { Accumulator, NamedRule } from '../windows/aggregates.ts';
 import type { Reader, StoredWindow } from '../windows/changes.ts';
-import { dataOf, idOf } from '../windows/results.ts';
+import { boundsOf, dataOf, idOf } from '../windows/results.ts';
 import { earlyResultOf, type WindowCells } from '../windows/window-cells.ts';
+import type { Fits } from '../windows/window-drafts.ts';
 import { LazyResults, type Results, type Span, type WindowResult } from '../windows/windows.ts';
 import { type Build, KeptResult } from './kept-result.ts';
 import { REVISION_ATTRIBUTE } from './window-input.ts';
@@ -37,12 +39,30 @@ export class WindowResults {
     );
   }
 
-  /** The early result of a usual value. */
-  early(item: Item, cells: WindowCells, window: StoredWindow): Result | LazyResult {
+  /** For `WindowDrafts`. */
+  get fits(): Fits | null {
+    if (this.#measured.length === 0) return null;
+    return ({ draft, value }, next) => {
+      if (!(draft instanceof KeptResult)) return true;
+      let hasChanged = false;
+      for (const { name } of this.#measured) hasChanged ||= next[name] !== value?.sum[name];
+      const charsMax = hasChanged ? this.#charsMaxOf(draft.key, null, next) : 0;
+      if (charsMax > draft.charsMax && mayBeTooLarge(charsMax)) return false;
+      // It never falls, so an undo need not restore it.
+      draft.charsMax = Math.max(draft.charsMax, charsMax);
+      return true;
+    };
+  }
+
+  /** The early result of a usual value. If its window is a draft, the later values of the batch only repeat it. */
+  early(item: Item, cells: WindowCells, cell: Cell<StoredWindow>): Result | LazyResult {
     const { key } = item;
+    const window = cell.value as StoredWindow;
     const charsMax = this.#reader.mayBeLazy ? this.#charsMaxOf(key, null, window.sum) : Infinity;
-    if (charsMax < Infinity) return new KeptResult(item, cells.span, charsMax, this.#buildUsual, window, cells.state);
-    return this.of(earlyResultOf(window, key, cells, this.#reader), item);
+    if (charsMax === Infinity) return this.of(earlyResultOf(window, key, cells, this.#reader), item);
+    const result = new KeptResult(item, cells.span, charsMax, this.#buildUsual, window, cells.state);
+    if (cell.draft !== undefined) cell.draft = mayBeTooLarge(charsMax) ? undefined : result;
+    return result;
   }
 
   /** Any result that a value has led to. */
@@ -83,11 +103,17 @@ export class WindowResults {
     const isFinal = result.early === undefined;
     // A table must not depend on the order in which the values have come.
     const isAmended = keeping === null && revision > 0;
-    const value = dataOf(isAmended || revision === 0 ? result : { ...result, revision: 0 });
+    const bounds = boundsOf(result);
+    const value = dataOf(isAmended || revision === 0 ? result : { ...result, revision: 0 }, bounds);
     value.final = isFinal;
     for (const name of this.#sums) value[name] ??= 0;
     const timeMs = isFinal ? (result.timeMs ?? endMs - 1) : earlyMs;
-    const item = ownItem(context, WINDOW_TYPE, { value, key, timeMs, id: idOf(result, context.round) }, endMs - 1);
+    const item = ownItem(
+      context,
+      WINDOW_TYPE,
+      { value, key, timeMs, id: idOf(result, bounds, context.round) },
+      endMs - 1,
+    );
     const own = isAmended ? withCause(item, { ...item.cause, [REVISION_ATTRIBUTE]: revision }) : item;
     return { type: 'result', item: isPartial ? asPartial(own) : own, canWait: isFinal };
   }

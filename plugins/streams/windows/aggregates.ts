@@ -45,7 +45,12 @@ export type { Aggregate };
 
 /** Under this key, a rule brings its own aggregate, as `reduce` of a stream does. A symbol is neither stored nor compared. */
 export const OWN_AGGREGATE = Symbol('own aggregate');
-export type AggregateRule = ValuesOf<typeof shape> & { readonly [OWN_AGGREGATE]?: Aggregate };
+/** Under this key, a step's rule has the position of its part in `TimedValue.parts`, or -1. */
+export const PART_AT = Symbol('position of the part');
+export type AggregateRule = ValuesOf<typeof shape> & {
+  readonly [OWN_AGGREGATE]?: Aggregate;
+  readonly [PART_AT]?: number;
+};
 export type AggregateRules = Readonly<Record<string, AggregateRule>>;
 
 /** The state of one window, by the name of the aggregate; null for one without values. */
@@ -67,7 +72,8 @@ function choosing(prefers: (candidate: number, current: number) => boolean): Agg
     return prefers((candidate as Timed)[0], (current as Timed)[0]) ? candidate : current;
   };
   return {
-    add: (before, value, { timeMs }) => merge(before, [timeMs, value] satisfies Timed),
+    add: (before, value, { timeMs }) =>
+      before === null || prefers(timeMs, (before as Timed)[0]) ? ([timeMs, value] satisfies Timed) : before,
     merge,
     result: (state) => (state === null ? null : (state as Timed)[1]),
   };
@@ -111,7 +117,10 @@ const COUNT: Aggregate = {
 
 /** State: sum and count. */
 const MEAN: Aggregate = {
-  add: (before, value, _timed, pieces) => MEAN.merge(before, [value, 1], pieces),
+  add(before, value) {
+    const mean = before as readonly [number, number] | null;
+    return mean === null ? [value, 1] : [mean[0] + (value as number), mean[1] + 1];
+  },
   merge(a, b) {
     if (a === null || b === null) return a ?? b;
     const [[sumA, countA], [sumB, countB]] = [a as readonly [number, number], b as readonly [number, number]];
@@ -178,12 +187,16 @@ export interface NamedRule {
   readonly aggregate: Aggregate;
   /** Whether its state may need `stateFor`. */
   readonly isExtreme: boolean;
+  /** See `PART_AT`. */
+  readonly partAt: number;
+  readonly convert: Convert | null;
 }
 
 /** Each value goes through this list, so make it once. */
 export function listOf(rules: AggregateRules): readonly NamedRule[] {
   return Object.entries(rules).map(([name, rule]) => {
-    return { name, rule, aggregate: aggregateOf(rule), isExtreme: rule.by === 'min' || rule.by === 'max' };
+    const [isExtreme, partAt] = [rule.by === 'min' || rule.by === 'max', rule[PART_AT] ?? -1];
+    return { name, rule, aggregate: aggregateOf(rule), isExtreme, partAt, convert: converterOf(rule) };
   });
 }
 
@@ -214,18 +227,24 @@ export function readsPieces(rules: AggregateRules): boolean {
   return Object.values(rules).some(({ by }) => by === 'percentile');
 }
 
-/** @param before  null for a new window */
+/** @param before  null for a new window @param after  gets the state of each rule */
 export function accumulate(
   rules: readonly NamedRule[],
   before: Accumulator | null,
   timed: TimedValue,
   pieces: AggregatePieces,
+  after: Record<string, unknown> = {},
 ): Accumulator {
-  const after: Record<string, unknown> = {};
   for (let at = 0; at < rules.length; at += 1) {
-    const { name, rule, aggregate, isExtreme } = rules[at] as NamedRule;
+    const { name, rule, aggregate, isExtreme, partAt, convert } = rules[at] as NamedRule;
     const state = isExtreme ? stateFor(rule, before?.[name]) : (before?.[name] ?? null);
-    const value = rule.of === null ? 1 : valueFor(rule, timed);
+    // Only a count has no part.
+    if (rule.of === null) {
+      after[name] = ((state as number | null) ?? 0) + 1;
+      continue;
+    }
+    const part = partAt >= 0 ? timed.parts?.[partAt] : timed.part(rule.of);
+    const value = convert === null ? part : convert(part, timed);
     after[name] = value === undefined ? state : aggregate.add(state, value, timed, pieces);
   }
   return after;
@@ -237,17 +256,20 @@ function stateFor({ by, take }: AggregateRule, stored: unknown = null): unknown 
   return (by === 'min' || by === 'max') && Array.isArray(stored) ? stored[0] : stored;
 }
 
-/** Undefined: the aggregate leaves this event out. */
-export function valueFor({ by, of, take }: AggregateRule, timed: TimedValue): unknown {
-  if (of === null) return 1;
-  const value = timed.part(of);
-  if (take !== null) {
-    const number = asNumber(value, timed, of);
-    return number === null ? undefined : ([number, timed.timeMs, timed.part(take) ?? null] satisfies Extreme);
-  }
-  if (by === 'distinct') return distinctPiece(value);
-  if (NEED_NUMBERS.has(by)) return asNumber(value, timed, of) ?? undefined;
-  return by === 'count' && (value === false || value === null) ? undefined : value;
+/** Makes of a part what an aggregate adds. Undefined: it leaves this event out. */
+export type Convert = (part: unknown, timed: TimedValue) => unknown;
+
+/** Null if the aggregate adds the part as it is. */
+export function converterOf({ by, of, take }: AggregateRule): Convert | null {
+  if (of === null) return null;
+  if (take !== null)
+    return (part, timed) => {
+      const number = asNumber(part, timed, of);
+      return number === null ? undefined : ([number, timed.timeMs, timed.part(take) ?? null] satisfies Extreme);
+    };
+  if (by === 'distinct') return distinctPiece;
+  if (NEED_NUMBERS.has(by)) return (part, timed) => asNumber(part, timed, of) ?? undefined;
+  return by === 'count' ? (part) => (part === false || part === null ? undefined : part) : null;
 }
 
 export function mergeAccumulators(
@@ -274,6 +296,7 @@ export function resultsOf(
   pieces: AggregatePieces,
 ): Readonly<Record<string, unknown>> {
   const results: Record<string, unknown> = {};
-  for (const { name, rule, aggregate } of rules) results[name] = aggregate.result(stateFor(rule, state[name]), pieces);
+  for (const { name, rule, aggregate, isExtreme } of rules)
+    results[name] = aggregate.result(isExtreme ? stateFor(rule, state[name]) : (state[name] ?? null), pieces);
   return results;
 }

@@ -8,6 +8,7 @@
  */
 
 import type { StateStore } from 'threadkeeper/plugin';
+import type { Cell } from '../../../core/events/operators/cells.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { accumulate, mergeAccumulators, resultsOf } from './aggregates.ts';
 import type { Reader, StoredWindow } from './changes.ts';
@@ -19,6 +20,7 @@ import { PaneWindows } from './pane-windows.ts';
 import { type Share, seriesIn } from './panes.ts';
 import { AggregatePieces, release } from './pieces.ts';
 import type { WindowCells, Windows } from './window-cells.ts';
+import type { WindowDrafts } from './window-drafts.ts';
 import {
   type Added,
   type Closing,
@@ -41,6 +43,8 @@ export interface Entry extends FixedWindow {
   /** Its events came after those in the window's panes. That decides a tie in `first` and `last`. */
   readonly isAfterPanes?: true;
 }
+
+const EARLY = ['early'];
 
 export const CLOSED = new TimeIndex({ prefix: `c${SEPARATOR}` });
 
@@ -103,23 +107,38 @@ export class FixedWindows implements Windows {
     this.#plainGrid = rules.reader.labelsAll || rules.reader.hopping !== null ? null : rules.grid;
   }
 
-  addUsual(cells: WindowCells, timed: TimedValue, watermarkMs: number): StoredWindow | null {
+  addUsual(
+    cells: WindowCells,
+    timed: TimedValue,
+    watermarkMs: number,
+    drafts: WindowDrafts | null,
+  ): Cell<Entry> | null {
     const { key, timeMs } = timed;
-    const { open } = cells;
-    if (this.#plainGrid === null || open.firstMs <= Math.round(watermarkMs)) return null;
+    const { open, pieces } = cells;
+    const closedMs = Math.round(watermarkMs);
+    if (this.#plainGrid === null || (open.earliestMs <= closedMs && open.firstMs <= closedMs)) return null;
     if (timeMs < cells.span.startMs || timeMs >= cells.span.endMs) cells.span = spanAround(this.#plainGrid, timeMs);
     const { endMs } = cells.span;
     // See `#wasEmitted`.
-    if (timeMs < watermarkMs && (endMs <= Math.round(watermarkMs) || this.#rules.lateMs > 0)) return null;
+    if (timeMs < watermarkMs && (endMs <= closedMs || this.#rules.lateMs > 0)) return null;
     const cell = open.find<Entry>(endMs, key);
     const before = cell?.value;
     if (before !== undefined && (before.label ?? before.others ?? before.isAfterPanes) !== undefined) return null;
-    const sum = accumulate(this.reader.rules, before?.sum ?? null, timed, cells.piecesOf(key));
+    pieces.key = key;
+    const sum =
+      drafts === null || cell?.draft === undefined
+        ? accumulate(this.reader.rules, before?.sum ?? null, timed, pieces)
+        : drafts.add(cell, timed, pieces);
     const early = (before?.early ?? 0) + Number(this.reader.isEarly);
+    if (cell !== undefined && sum === before?.sum) {
+      if (early === 0) return cell;
+      cell.beforeEdit(before, EARLY);
+      (before as { early: number }).early = early;
+      return cell;
+    }
     const entry: Entry = early === 0 ? { sum, revision: 0 } : { sum, revision: 0, early };
-    if (cell === undefined) open.put(endMs, key, entry);
-    else cell.set(entry);
-    return entry;
+    cell?.set(entry, drafts ?? undefined);
+    return cell ?? open.put(endMs, key, entry);
   }
 
   add({ state }: WindowCells, timed: TimedValue, watermarkMs: number, finalMs: number): Added {

@@ -1,5 +1,6 @@
 /** Tells the engine when a partition's next window is due, and which times it may still emit. */
 
+import { opened } from '../../../core/events/operators/cells.ts';
 import type { StepClock } from '../../../core/events/operators/pinned-clock.ts';
 import type { StateStore } from '../../../core/events/operators/state-store.ts';
 import type { Holds, Pending, TimedOperator } from '../../../core/events/operators/timed-operator.ts';
@@ -9,6 +10,8 @@ import { CLOSED } from './fixed-windows.ts';
 import { gridOf, hasZonePart, longestMs } from './grids.ts';
 import { firstPanesMs } from './panes.ts';
 import { ENDS, firstSessionStart } from './sessions.ts';
+
+const TIMERS = (state: StateStore) => ({ open: OPEN.in(state), ends: ENDS.in(state) });
 
 /** A `late` topic or `lateMs` says that you want results promptly, and deal with late events. */
 export function holdsOf({ hold, late, lateMs }: { hold: boolean | null; late: string | null; lateMs: number }): Holds {
@@ -30,8 +33,9 @@ export function timedWindows(clock: StepClock, layout: Layout, holds: Holds): Ti
   const hasZones = hasZonePart(layout);
   const startBy = (endMs: number): number => (hasZones ? endMs - spanMs : (grid?.startOf(endMs) ?? endMs));
   const firstDue = (state: StateStore): Pending => {
-    const timeMs = Math.min(OPEN.firstMs(state), firstPanesMs(state), ENDS.firstMs(state));
-    return { timeMs, fromMs: timeMs === Infinity ? timeMs : Math.min(startBy(timeMs), firstSessionStart(state)) };
+    const { open, ends } = opened(state, TIMERS);
+    const timeMs = Math.min(open.firstMs, firstPanesMs(state), ends.firstMs);
+    return { timeMs, fromMs: timeMs === Infinity ? timeMs : Math.min(startBy(timeMs), firstSessionStart(ends)) };
   };
   return {
     holds,

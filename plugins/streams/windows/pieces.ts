@@ -28,7 +28,7 @@ const SETS = NamedRows.opener(PIECE, '<row>\0<name>\0<tail>');
 
 /** The pieces of one group. A piece's name must not contain `SEPARATOR`. */
 export class AggregatePieces {
-  readonly key: string;
+  key: string;
   readonly #state: StateStore;
   /** Most windows have no pieces. */
   #sets: NamedRows | undefined;
@@ -36,12 +36,6 @@ export class AggregatePieces {
   constructor(state: StateStore, key: string) {
     this.#state = state;
     this.key = key;
-  }
-
-  ofKey(key: string): AggregatePieces {
-    const other = new AggregatePieces(this.#state, key);
-    other.#sets = this.#sets;
-    return other;
   }
 
   /** A number is never used again, because the pieces of a released set may still be stored. */

@@ -2,7 +2,7 @@
 
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { isoTime } from '../../../core/kit/iso-time.ts';
-import { type InspectedWindow, LazyResults, type WindowResult } from './windows.ts';
+import { type InspectedWindow, LazyResults, type Span, type WindowResult } from './windows.ts';
 
 const YEAR_10000_MS = 253_402_300_800_000;
 const BOUNDS_MAX = 256;
@@ -31,10 +31,23 @@ export interface ResultForm {
   readonly hasFinal: boolean;
 }
 
+interface Bounds {
+  readonly start: string;
+  readonly end: string;
+}
+
+export function boundsOf({ startMs, endMs }: Span): Bounds {
+  return { start: boundText(startMs), end: boundText(endMs) };
+}
+
 /** A window that is emitted again has the same id after a crash, and a new one after a reprocess. */
-export function idOf({ key, startMs, endMs, revision, early }: WindowResult, round: string | undefined): string {
+export function idOf(
+  { key, revision, early }: WindowResult,
+  { start, end }: Bounds,
+  round: string | undefined,
+): string {
   const version = early === undefined ? (revision === 0 ? '' : `~${revision}`) : `~e${early}`;
-  return `${key}@${boundText(startMs)}/${boundText(endMs)}${version}${round === undefined ? '' : `~p${round}`}`;
+  return `${key}@${start}/${end}${version}${round === undefined ? '' : `~p${round}`}`;
 }
 
 /** Undoes `idOf`. `version` is 0 for an early result, and grows with each final one. Null for another id. */
@@ -45,9 +58,12 @@ export function spanOfId(id: string): Record<'startMs' | 'endMs' | 'version', nu
 }
 
 /** Without the field `final`. */
-export function dataOf({ key, startMs, endMs, revision, results, isPartial }: WindowResult): Record<string, unknown> {
+export function dataOf(
+  { key, revision, results, isPartial }: WindowResult,
+  { start, end }: Bounds,
+): Record<string, unknown> {
   const fields = LazyResults.read(results);
-  const data: Record<string, unknown> = { key, start: boundText(startMs), end: boundText(endMs), ...fields };
+  const data: Record<string, unknown> = { key, start, end, ...fields };
   if (revision > 0) data.revision = revision;
   // In an rc file, an aggregate may have that name.
   if (isPartial && !('partial' in fields)) data.partial = true;
@@ -56,14 +72,15 @@ export function dataOf({ key, startMs, endMs, revision, results, isPartial }: Wi
 
 /** @param timeMs  for an early result, that of its event */
 export function eventOf(window: WindowResult, { type, round, hasFinal }: ResultForm, timeMs = window.endMs) {
-  const { key, endMs, isPartial } = window;
+  const { key, isPartial } = window;
+  const bounds = boundsOf(window);
   const isFinal = window.early === undefined;
-  const data = dataOf(window);
+  const data = dataOf(window, bounds);
   if (hasFinal) data.final = isFinal;
   return {
     type,
-    id: idOf(window, round),
-    time: isFinal ? boundText(endMs) : new Date(timeMs).toISOString(),
+    id: idOf(window, bounds, round),
+    time: isFinal ? bounds.end : new Date(timeMs).toISOString(),
     data,
     ...(key === '' ? {} : { partitionkey: key }),
     ...(isPartial ? { partial: true } : {}),

@@ -15,10 +15,12 @@ import { accumulate, mergeAccumulators } from './aggregates.ts';
 import type { Reader, StoredWindow } from './changes.ts';
 import { AggregatePieces, release } from './pieces.ts';
 import type { WindowCells, Windows } from './window-cells.ts';
+import type { WindowDrafts } from './window-drafts.ts';
 import {
   type Added,
   type Closing,
   type InspectedWindow,
+  NONE,
   NOTHING_CLOSED,
   SEPARATOR,
   type TimedValue,
@@ -37,6 +39,7 @@ export const ENDS = new TimeIndex({ prefix: `e${SEPARATOR}` });
 export const STARTS = new TimeIndex({ prefix: `b${SEPARATOR}` });
 /** Most keys have fewer open sessions, and so need one read. */
 const PAGE = 4;
+const LAST = ['lastMs'];
 
 const ROWS = TimedRows.opener(SESSION, '<row>\0<time>');
 
@@ -62,8 +65,8 @@ export function releaseSession(state: StateStore, name: string): void {
 }
 
 /** The start of the session that ends first; Infinity if none is open. */
-export function firstSessionStart(state: StateStore): number {
-  const rest = ENDS.in(state).first()?.rest;
+export function firstSessionStart(ends: Timer): number {
+  const rest = ends.first()?.rest;
   return rest === undefined ? Number.POSITIVE_INFINITY : timeOfKey(rest.slice(rest.lastIndexOf(SEPARATOR) + 1));
 }
 
@@ -79,58 +82,91 @@ export class SessionWindows implements Windows {
     this.#mergesValues = reader.rules.some(({ rule }) => String(rule.by) === 'reduce');
   }
 
-  addUsual(cells: WindowCells, timed: TimedValue, watermarkMs: number): StoredWindow | null {
+  addUsual(
+    cells: WindowCells,
+    timed: TimedValue,
+    watermarkMs: number,
+    drafts: WindowDrafts | null,
+  ): Cell<Session> | null {
     const { key, timeMs } = timed;
     const { labelsAll, isByStart, isEarly } = this.reader;
-    const own = opened(cells.state, cellsOf);
-    if (labelsAll || own.ends.firstMs <= Math.round(watermarkMs)) return null;
-    const found = this.#around(own.rows, key, timeMs);
-    const cell = found[0];
-    const before = cell?.value;
-    if (found.length > 1 || (timeMs < watermarkMs && (isByStart || before === undefined))) return null;
-    if (before !== undefined) {
-      if (before.label !== undefined || (before.isByStart === true) !== isByStart) return null;
-      if (timeMs < before.startMs || before.lastMs + this.#gapMs <= watermarkMs) return null;
+    cells.sessions ??= opened(cells.state, cellsOf);
+    const own = cells.sessions as SessionCells;
+    const closedMs = Math.round(watermarkMs);
+    if (labelsAll || (own.ends.earliestMs <= closedMs && own.ends.firstMs <= closedMs)) return null;
+    let cell = own.rows.only<Session>(key);
+    if (cell === undefined || (cell !== null && (cell.value as Session).lastMs + this.#gapMs <= timeMs)) {
+      const found = this.#around(own.rows, key, timeMs);
+      if (found.length > 1) return null;
+      cell = found[0] ?? null;
     }
-    const startMs = before === undefined ? timeMs : before.startMs;
-    const lastMs = before === undefined ? timeMs : Math.max(before.lastMs, timeMs);
-    const sum = this.#sumWith(before, timed, cells.piecesOf(key));
-    const early = (before?.early ?? 0) + Number(isEarly);
-    const plain: Session = isByStart ? { startMs, lastMs, sum, isByStart } : { startMs, lastMs, sum };
-    const session = early === 0 ? plain : { ...plain, early };
-    this.#store(own, key, cell, session);
-    if (isEarly) cells.span = { startMs, endMs: lastMs + this.#gapMs };
-    return session;
+    if (timeMs < watermarkMs && (isByStart || cell === null)) return null;
+    cells.pieces.key = key;
+    if (cell === null) return this.#begin(cells, timed);
+    const before = cell.value as Session;
+    if (before.label !== undefined || (before.isByStart === true) !== isByStart) return null;
+    if (timeMs < before.startMs || before.lastMs + this.#gapMs <= watermarkMs) return null;
+    // A session's cell remembers its id in `tail`, because each value needs that.
+    cell.tail ||= idOf(key, before.startMs);
+    const hint = own.ends.find(before.lastMs + this.#gapMs, cell.tail);
+    // Each early result has other bounds.
+    const lastMs = this.#continue(cell, timed, cells.pieces, isEarly || this.#mergesValues ? null : drafts);
+    if (hint !== undefined) own.ends.table.change(hint, undefined);
+    own.ends.put(lastMs + this.#gapMs, cell.tail, key);
+    if (isEarly) cells.span = { startMs: before.startMs, endMs: lastMs + this.#gapMs };
+    return cell;
   }
 
-  #sumWith(before: Session | undefined, timed: TimedValue, pieces: AggregatePieces): Session['sum'] {
-    const { rules } = this.reader;
-    if (before === undefined || !this.#mergesValues) return accumulate(rules, before?.sum ?? null, timed, pieces);
-    return mergeAccumulators(rules, before.sum, accumulate(rules, null, timed, pieces), pieces);
+  #begin(cells: WindowCells, timed: TimedValue): Cell<Session> {
+    const { key, timeMs } = timed;
+    const { rules, isByStart, isEarly } = this.reader;
+    const { rows, ends, starts } = cells.sessions as SessionCells;
+    const sum = accumulate(rules, null, timed, cells.pieces);
+    const plain: Session = isByStart
+      ? { startMs: timeMs, lastMs: timeMs, sum, isByStart }
+      : { startMs: timeMs, lastMs: timeMs, sum };
+    if (isByStart) starts.put(timeMs, key, 0);
+    const cell = rows.put(key, timeMs, '', isEarly ? { ...plain, early: 1 } : plain);
+    cell.tail = idOf(key, timeMs);
+    ends.put(timeMs + this.#gapMs, cell.tail, key);
+    if (isEarly) cells.span = { startMs: timeMs, endMs: timeMs + this.#gapMs };
+    return cell;
   }
 
-  /** A session's cell remembers its id in `tail`, because each value needs that. @param known  if the session continues */
-  #store({ rows, ends, starts }: SessionCells, key: string, known: Cell<Session> | undefined, session: Session): void {
-    const before = known?.value;
-    if (known === undefined && session.isByStart) starts.put(session.startMs, key, 0);
-    known?.set(session);
-    const cell = known ?? rows.put(key, session.startMs, '', session);
-    cell.tail ||= idOf(key, session.startMs);
-    if (before !== undefined) ends.find(before.lastMs + this.#gapMs, cell.tail)?.set(undefined);
-    ends.put(session.lastMs + this.#gapMs, cell.tail, key);
+  /** @returns the time of its last value */
+  #continue(cell: Cell<Session>, timed: TimedValue, pieces: AggregatePieces, drafts: WindowDrafts | null): number {
+    const { rules, isEarly } = this.reader;
+    const before = cell.value as Session;
+    const lastMs = Math.max(timed.timeMs, before.lastMs);
+    if (drafts !== null && cell.draft !== undefined) {
+      drafts.add(cell, timed, pieces);
+      cell.beforeEdit(before, LAST);
+      (before as { lastMs: number }).lastMs = lastMs;
+      return lastMs;
+    }
+    const sum = this.#mergesValues
+      ? mergeAccumulators(rules, before.sum, accumulate(rules, null, timed, pieces), pieces)
+      : accumulate(rules, before.sum, timed, pieces);
+    const session = { ...before, lastMs, sum };
+    if (isEarly) session.early = (before.early ?? 0) + 1;
+    cell.set(session, drafts ?? undefined);
+    return lastMs;
   }
 
-  add({ state }: WindowCells, timed: TimedValue, watermarkMs: number): Added {
+  add(windowCells: WindowCells, timed: TimedValue, watermarkMs: number): Added {
+    const { state } = windowCells;
     const { key, timeMs } = timed;
     if (this.reader.isByStart && timeMs < watermarkMs) return { isLate: true, amended: [], early: [] };
-    const cells = opened(state, cellsOf);
-    const around = this.#around(cells.rows, key, timeMs).map(({ value }) => value as Session);
-    const touched = around.filter(({ lastMs }) => lastMs + this.#gapMs > watermarkMs);
+    windowCells.sessions ??= opened(state, cellsOf);
+    const cells = windowCells.sessions as SessionCells;
+    const around = this.#around(cells.rows, key, timeMs);
+    const open = around.filter(({ value }) => (value as Session).lastMs + this.#gapMs > watermarkMs);
+    const touched = open.map(({ value }) => value as Session);
     // On its own it would be a session that is already over.
     if (touched.length === 0 && timeMs + this.#gapMs <= watermarkMs) return { isLate: true, amended: [], early: [] };
     const sum = accumulate(this.reader.rules, null, timed, new AggregatePieces(state, key));
     // These are only still here because much was due at once. The result must not depend on that.
-    const amended = around.filter((session) => !touched.includes(session)).map((over) => this.#end(state, key, over));
+    const amended = around.filter((cell) => !open.includes(cell)).map((over) => this.#end(windowCells, over));
     const own = this.reader.numbered<Session>({ startMs: timeMs, lastMs: timeMs, sum });
     const joined = touched.reduce((whole, session) => this.#merge(state, key, session, whole), own);
     const isPartial = this.#isPartial(joined) || touched.some((session) => this.#isPartial(session));
@@ -141,9 +177,9 @@ export class SessionWindows implements Windows {
       isPartial,
     );
     const continued = touched.find((one) => one.startMs === joined.startMs && Boolean(one.isByStart) === isByStart);
-    for (const session of touched) {
-      if (session === continued) ENDS.delete(state, session.lastMs + this.#gapMs, idOf(key, session.startMs));
-      else this.#remove(state, key, session);
+    for (const cell of open) {
+      if (continued === undefined || cell.value !== continued) this.#remove(windowCells, cell);
+      else ENDS.delete(state, continued.lastMs + this.#gapMs, idOf(key, continued.startMs));
     }
     if (isByStart && continued === undefined) cells.starts.put(joined.startMs, key, 0);
     cells.rows.put(key, joined.startMs, '', stored);
@@ -152,27 +188,37 @@ export class SessionWindows implements Windows {
     return { isLate: false, amended, early };
   }
 
-  close({ state }: WindowCells, watermarkMs: number): Closing {
-    const { rows, ends } = opened(state, cellsOf);
-    if (ends.firstMs > Math.round(watermarkMs)) return NOTHING_CLOSED;
-    const closed: WindowResult[] = [];
+  close(cells: WindowCells, watermarkMs: number): Closing {
+    const { state } = cells;
+    cells.sessions ??= opened(state, cellsOf);
+    const { rows, ends } = cells.sessions as SessionCells;
+    const untilMs = Math.round(watermarkMs);
+    let closed: readonly WindowResult[] = NONE;
     let reachedMs = Number.NEGATIVE_INFINITY;
     let left = DUE_MAX;
-    for (; left > 0 && ends.firstMs <= Math.round(watermarkMs); left -= 1) {
+    for (; left > 0 && ends.earliestMs <= untilMs && ends.firstMs <= untilMs; left -= 1) {
       const hint = ends.first() as Cell<string>;
       const key = hint.value as string;
-      hint.set(undefined);
-      const session = rows.find<Session>(key, timeOfKey(hint.rest.slice(key.length + SEPARATOR.length)), '')?.value;
-      if (session === undefined) continue;
+      ends.table.change(hint, undefined);
+      const only = rows.only<Session>(key);
+      const cell =
+        only?.tail === hint.rest
+          ? only
+          : rows.find<Session>(key, timeOfKey(hint.rest.slice(key.length + SEPARATOR.length)), '');
+      if (cell === undefined) continue;
+      const session = cell.value as Session;
       const endMs = session.lastMs + this.#gapMs;
       // The hint may be from another gap, and the session may have the right one too.
-      if (endMs > Math.round(watermarkMs)) ends.put(endMs, hint.rest, key);
+      if (endMs > untilMs) ends.put(endMs, hint.rest, key);
       else {
-        closed.push(this.#end(state, key, session));
+        const result = this.#end(cells, cell, endMs !== hint.timeMs);
+        // Most events close one session, and an array that grows takes room for many.
+        if (closed.length === 0) closed = [result];
+        else (closed as WindowResult[]).push(result);
         reachedMs = Math.max(reachedMs, endMs);
       }
     }
-    return { closed, reachedMs, hasMore: left === 0 };
+    return left === DUE_MAX ? NOTHING_CLOSED : { closed, reachedMs, hasMore: left === 0 };
   }
 
   inspect(state: StateStore, key: string, max: number): readonly InspectedWindow[] {
@@ -206,8 +252,12 @@ export class SessionWindows implements Windows {
     };
   }
 
-  #end(state: StateStore, key: string, session: Session): WindowResult {
-    this.#remove(state, key, session);
+  /** @param hasHint  false if its entry in `ENDS` is gone already */
+  #end(cells: WindowCells, cell: Cell<Session>, hasHint = true): WindowResult {
+    const { state } = cells;
+    const { row: key } = cell;
+    const session = cell.value as Session;
+    this.#remove(cells, cell, hasHint);
     release(state, Object.values(session.sum));
     return this.#resultOf(state, key, session);
   }
@@ -231,12 +281,12 @@ export class SessionWindows implements Windows {
     return this.reader.isPartial(session, session.startMs, session.startMs);
   }
 
-  #remove(state: StateStore, key: string, session: Session): void {
-    const { rows, ends, starts } = opened(state, cellsOf);
-    const cell = rows.find(key, Math.round(session.startMs), '');
-    cell?.set(undefined);
-    ends.find(session.lastMs + this.#gapMs, cell?.tail || idOf(key, session.startMs))?.set(undefined);
-    if (session.isByStart) starts.find(session.startMs, key)?.set(undefined);
+  #remove(cells: WindowCells, cell: Cell<Session>, hasHint = true): void {
+    const { ends, starts } = cells.sessions as SessionCells;
+    const { startMs, lastMs, isByStart } = cell.value as Session;
+    ends.table.change(cell, undefined);
+    if (hasHint) ends.find(lastMs + this.#gapMs, cell.tail || idOf(cell.row, startMs))?.set(undefined);
+    if (isByStart) starts.find(startMs, cell.row)?.set(undefined);
   }
 }
 

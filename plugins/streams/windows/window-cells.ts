@@ -1,7 +1,7 @@
 /** The handles of one partition's windows. With these, a value in an open window needs no name, and learns cheaply that nothing is due. */
 
 import type { StateStore } from 'threadkeeper/plugin';
-import type { Cell, CellStore } from '../../../core/events/operators/cells.ts';
+import type { Cell, CellStore, TablePart } from '../../../core/events/operators/cells.ts';
 import { CLOCK_ENTRY } from '../../../core/events/operators/event-clock.ts';
 import { STEP_LIST_ENTRY } from '../../../core/events/operators/state-log.ts';
 import type { FirstKey } from '../../../core/events/operators/state-store.ts';
@@ -11,6 +11,7 @@ import { NOTES_ENTRY } from './closed-windows.ts';
 import { OPEN } from './due-windows.ts';
 import { firstSeries } from './pane-names.ts';
 import { AggregatePieces, firstReleased } from './pieces.ts';
+import type { WindowDrafts } from './window-drafts.ts';
 import type { Added, Closing, InspectedWindow, Span, TimedValue, WindowResult } from './windows.ts';
 
 const NO_SPAN: Span = { startMs: 0, endMs: 0 };
@@ -21,6 +22,13 @@ export class WindowCells {
   readonly clock: Cell;
   /** The window of the last usual value. A session sets it only for an early result. */
   span = NO_SPAN;
+  /** Set its key before you use it. */
+  readonly pieces: AggregatePieces;
+  /** Those of sessions, once they are needed. */
+  sessions: unknown;
+  readonly part: TablePart;
+  /** It is still quiet for the owner that has asked last while its part has this count of `plainChanges`. */
+  quietAt = -1;
   readonly #options: Cell;
   readonly #change: Cell;
   readonly #notes: Cell;
@@ -28,7 +36,6 @@ export class WindowCells {
   #steady: { readonly owner: object; readonly options: unknown; readonly notes: unknown } | null = null;
   #series: FirstKey;
   #released: FirstKey;
-  #pieces: AggregatePieces;
 
   constructor(state: CellStore) {
     this.state = state;
@@ -39,7 +46,8 @@ export class WindowCells {
     this.#notes = state.cell(NOTES_ENTRY);
     this.#series = firstSeries(state);
     this.#released = firstReleased(state);
-    this.#pieces = new AggregatePieces(state, '');
+    this.pieces = new AggregatePieces(state, '');
+    this.part = this.open.part;
   }
 
   /** Whether the state has recorded this owner's options, and no change of them is open. */
@@ -51,10 +59,9 @@ export class WindowCells {
 
   /** Whether it is steady, and has neither panes nor released sets. */
   isQuietFor(owner: object): boolean {
-    const series = this.#series;
-    const released = this.#released;
-    if ((series.isKnown ? series.key !== undefined : this.hasPanes) || !this.isSteadyFor(owner)) return false;
-    return released.isKnown ? released.key === undefined : !this.hasReleasedSets;
+    const isQuiet = !this.hasPanes && this.isSteadyFor(owner) && !this.hasReleasedSets;
+    this.quietAt = isQuiet ? this.part.plainChanges : -1;
+    return isQuiet;
   }
 
   /** Call it once the owner has recorded its options. */
@@ -71,11 +78,6 @@ export class WindowCells {
   get hasReleasedSets(): boolean {
     if (!this.#released.isKnown) this.#released = firstReleased(this.state);
     return this.#released.key !== undefined;
-  }
-
-  piecesOf(key: string): AggregatePieces {
-    if (this.#pieces.key !== key) this.#pieces = this.#pieces.ofKey(key);
-    return this.#pieces;
   }
 }
 
@@ -98,9 +100,16 @@ export interface Windows {
   readonly reader: Reader;
   /**
    * Counts a *usual* value, as most are: it changes one open window under the current options, and no window is due. The state must have
-   * no panes. @returns that window, or null if it has done nothing
+   * no panes.
+   * @param drafts  null if no entry may change in place
+   * @returns the cell of that window, or null if it has done nothing
    */
-  addUsual(cells: WindowCells, timed: TimedValue, watermarkMs: number): StoredWindow | null;
+  addUsual(
+    cells: WindowCells,
+    timed: TimedValue,
+    watermarkMs: number,
+    drafts: WindowDrafts | null,
+  ): Cell<StoredWindow> | null;
   /**
    * @param watermarkMs  windows that end at this time or earlier are closed
    * @param finalMs  `lateMs` counts up to this time, which a hold may keep behind the watermark

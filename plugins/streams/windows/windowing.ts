@@ -13,7 +13,7 @@ import {
   type TickScope,
   warnOnce,
 } from 'threadkeeper/plugin';
-import { opened } from '../../../core/events/operators/cells.ts';
+import { type Cell, opened } from '../../../core/events/operators/cells.ts';
 import { observeIn, pinnedClock, type StepClock } from '../../../core/events/operators/pinned-clock.ts';
 import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
 import type { Holds } from '../../../core/events/operators/timed-operator.ts';
@@ -51,6 +51,7 @@ import { groupOfPiece, sweep } from './pieces.ts';
 import { itemOf } from './results.ts';
 import { ENDS, groupOfSession, releaseSession } from './sessions.ts';
 import { earlyResultOf, type WindowCells, type Windows, windowCells } from './window-cells.ts';
+import type { WindowDrafts } from './window-drafts.ts';
 import { JUST_COUNTED, type TimedValue, type WindowPlace, type WindowResult } from './windows.ts';
 
 /** About as many entries fit into one transaction. */
@@ -139,11 +140,17 @@ export class Windowing {
   }
 
   /** For a step. Like `add`, if `Windows.addUsual` is all there is to do. Otherwise it returns null, and `add` has to follow. */
-  addUsual(cells: WindowCells, value: TimedValue, scope: OperatorScope & { watermarkMs: number }): StoredWindow | null {
-    if (this.#layout.lateMs > 0 || !cells.isQuietFor(this)) return null;
+  addUsual(
+    cells: WindowCells,
+    value: TimedValue,
+    scope: OperatorScope & { watermarkMs: number },
+    drafts: WindowDrafts,
+  ): Cell<StoredWindow> | null {
+    // A step's state has no other owner.
+    if (this.#layout.lateMs > 0 || (cells.quietAt !== cells.part.plainChanges && !cells.isQuietFor(this))) return null;
     const watermarkMs = observeIn(cells.clock, value, scope);
     this.#checkPartition?.(value.key, scope.partition);
-    return this.#steady.addUsual(cells, value, watermarkMs);
+    return this.#steady.addUsual(cells, value, watermarkMs, drafts);
   }
 
   /** Null if the value is too early. @param keyMs  a time that its key has reached, which may be ahead of the clock */
@@ -162,7 +169,7 @@ export class Windowing {
     if ((this.#storesPieces || change !== null) && cells.hasReleasedSets) sweep(state, this.#sweepMax);
     const ownMs = Math.max(watermarkMs, keyMs);
     const ownFinalMs = Math.max(finalMs, keyMs);
-    const usual = cells.hasPanes ? null : windows.addUsual(cells, value, ownMs);
+    const usual = cells.hasPanes ? null : (windows.addUsual(cells, value, ownMs, null)?.value ?? null);
     const added = usual === null ? windows.add(cells, value, ownMs, ownFinalMs) : JUST_COUNTED;
     const { isLate, amended, gone } = added;
     const early = usual !== null && this.#layout.early ? [earlyResultOf(usual, key, cells, this.reader)] : added.early;
@@ -178,17 +185,18 @@ export class Windowing {
     return { results, isLate, gone, watermarkMs: ownMs, finalMs: ownFinalMs };
   }
 
-  tick(scope: TickScope): readonly WindowResult[] {
+  /** @param tidies  false while a step only takes what an event has made due */
+  tick(scope: TickScope, tidies = true): readonly WindowResult[] {
     const { state } = scope;
     const cells = opened(state, windowCells);
     // A partition without events stores nothing.
     const isRecorded = cells.isSteadyFor(this) || this.#clock.progress(state) === null;
-    const windows = this.#windowsIn(isRecorded ? null : this.#recordOptions(state, cells));
+    const windows = isRecorded ? this.#steady : this.#windowsIn(this.#recordOptions(state, cells));
     const watermarkMs = this.#clock.atTick(scope);
     const finalMs = this.timed.holds === 'final' ? this.#clock.finalMs(scope) : watermarkMs;
     const { closed, reachedMs, hasMore } = windows.close(cells, watermarkMs, finalMs);
     this.#clock.keepBoth(state, reachedMs, Math.min(reachedMs, finalMs));
-    const hasMoreClosed = this.#tidyClosed(state, finalMs);
+    const hasMoreClosed = (tidies || this.#kept !== null) && this.#tidyClosed(state, finalMs);
     if ((cells.hasReleasedSets && sweep(state, this.#sweepMax)) || hasMore || hasMoreClosed) scope.tickAgain?.();
     return closed;
   }

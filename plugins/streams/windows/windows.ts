@@ -13,12 +13,14 @@ export interface TimedValue {
   readonly id: string;
   /** The part that a rule or the time zone names. Undefined if the value has none. */
   part(name: string): unknown;
+  /** The same by `PART_AT`, for a step. */
+  readonly parts?: readonly unknown[];
 }
 
 /** By the name of the aggregate. */
 export type Results = Readonly<Record<string, unknown>>;
 
-/** Results that are computed when something reads them. They need nothing but a window's accumulator, which never changes. */
+/** Results that are computed when something reads them. They need nothing but a window's accumulator, which must be no draft. */
 export class LazyResults {
   declare readonly sum: Results;
   declare readonly compute: () => Results;

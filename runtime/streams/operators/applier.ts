@@ -28,7 +28,6 @@ import { UnclearStateError } from '../../../core/events/operators/unclear-state.
 import type { Failure } from '../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../core/events/results/reply.ts';
 import { placeOf } from '../../../core/events/results/set-aside.ts';
-import type { KeptValue } from '../../../core/events/state/kept-values.ts';
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import { type CompleteOutput, OperatorError, type PlacedDiscard } from '../../../core/hooks/operator-host.ts';
 import { TURN_MS, takeTurn } from '../../kit/take-turn.ts';
@@ -190,15 +189,19 @@ export class Applier {
     const firstPassed = output.passed.length;
     // The first output that reaches the handler gets the reply, and so does the first kept value.
     const request = replyId === undefined ? undefined : outputs.find(isPassed);
-    const keptRequest = replyId === undefined ? undefined : outputs.find(({ kept }) => kept !== undefined);
+    const keptRequestAt = replyId === undefined ? -1 : outputs.findIndex(({ kept }) => kept !== undefined);
     for (let at = 0; at < outputs.length; at += 1) {
       const one = outputs[at] as CompleteOutput;
-      if (one.kept !== undefined) this.#keep(one.kept, options, one === keptRequest ? replyId : undefined);
+      if (one.kept !== undefined) {
+        output.kept ??= new KeptBatch(this.#hasTimeline ? 'all' : 'winners');
+        const isKept = output.kept.add(one.kept, state.partition, offset);
+        if (at === keptRequestAt) output.replies.push({ id: replyId as string, ...(!isKept && { error: NOT_KEPT }) });
+      }
       if (one.kept === undefined || one.topic !== null)
         this.#takeEvent(one, options, { replyId: one === request ? replyId : undefined, firstPassed });
     }
     if (outputs.length > 0 || changedKeys > 0) output.states.set(state.partition, state);
-    if (replyId !== undefined && (request ?? keptRequest) === undefined)
+    if (replyId !== undefined && request === undefined && keptRequestAt < 0)
       output.replies.push(filtered(replyId, outputs));
     output.changedKeys += changedKeys;
     output.withoutRow += misses.count;
@@ -216,12 +219,6 @@ export class Applier {
     // A result has failed alone. Its event counts, and batch-outcomes.ts gives the result up.
     if (failure !== undefined) output.badResults.push({ ...failure, event, partition: state.partition, offset });
     else if (discard === undefined || topic !== null) this.#send(one, options, sending);
-  }
-
-  #keep(kept: KeptValue, { state, offset, output }: ApplyOptions, replyId: string | undefined): void {
-    output.kept ??= new KeptBatch(this.#hasTimeline ? 'all' : 'winners');
-    const isKept = output.kept.add(kept, state.partition, offset);
-    if (replyId !== undefined) output.replies.push({ id: replyId, ...(!isKept && { error: NOT_KEPT }) });
   }
 
   #noteDiscard(discard: PlacedDiscard, letter: CompleteOutput['letter'], options: ApplyOptions): void {

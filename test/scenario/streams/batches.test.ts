@@ -59,9 +59,9 @@ function fail(): never {
 
 const same = (value: number): number => value;
 const VARIETY = { ...SUM, different: { by: 'distinct', of: same }, most: { by: 'top', of: same, max: 3 } } as const;
-const TABLES = ['early', 'recent', 'visits'];
+const TABLES = ['early', 'recent', 'visits', 'counted', 'closed', 'totals'];
 
-/** Each kind of step that uses the cache. The last branch fails for a negative value, after all others have taken it. */
+/** Each kind of step that has drafts or lazy results. The last branch fails for a negative value, after all others have taken it. */
 function tablesOf(onValue: (value: number) => void = () => {}) {
   return definePipeline('tables', (from) => {
     const values = from(numbers).tap(onValue);
@@ -75,6 +75,15 @@ function tablesOf(onValue: (value: number) => void = () => {}) {
         .window({ session: { gapMs: 3000 } }, { name: 'visit', early: true })
         .aggregate(VARIETY)
         .keep({ name: 'visits', historyMs: 1e6 }),
+      values
+        .window({ sliding: { sizeMs: 7000 } }, { name: 'numeric' })
+        .aggregate({ ...SUM, different: VARIETY.different })
+        .keep({ name: 'counted' }),
+      values
+        .window({ session: { gapMs: 3000 } }, { name: 'ended' })
+        .aggregate(VARIETY)
+        .keep({ name: 'closed' }),
+      values.scan((total, value) => total + value, 0).keep({ name: 'totals' }),
       values.filter((value) => value < 0 && fail()).to('nowhere'),
     ];
   });
@@ -186,6 +195,35 @@ t('a result that cannot be kept fails alone, and leaves the one before it', asyn
   await topology.publish(numbers, [...growing, at(1, 'infinite', 1e308), at(1, 'infinite', 1e308)]);
   const sumOf = async (key: string) => ((await topology.stateOf('sums/open', key)) as { sum: number }).sum;
   assert.equal([await sumOf('large'), await sumOf('infinite'), topology.deadLetters().length], [3, 1e308, 2]);
+});
+
+t('a function that keeps its context later sees the event that it has got', async () => {
+  const contexts: { readonly event: { readonly data?: unknown; readonly partitionkey?: string } }[] = [];
+  const remember = (value: number, context: (typeof contexts)[number]): number => {
+    contexts.push(context);
+    return value;
+  };
+  const topology = await open(
+    definePipeline('sums', (from) => {
+      const values = from(numbers);
+      return [
+        values
+          .window(TEN_SECONDS)
+          .aggregate({ sum: { by: 'sum', of: remember } })
+          .keep({ name: 'sums' }),
+        values
+          .tap(remember)
+          .keyBy(() => 'all')
+          .scan((total, value) => total + value, 10)
+          .keep({ name: 'all' }),
+      ];
+    }),
+  );
+  await topology.publish(numbers, [at(1, 'a', 1), at(2, 'b', 2), at(3, 'c', 3)]);
+  assert.equal(
+    contexts.map(({ event }) => `${event.partitionkey} ${event.data}`),
+    ['a 1', 'a 1', 'b 2', 'b 2', 'c 3', 'c 3'],
+  );
 });
 
 t('a replaced early result still counts for ttlMs, and its key expires within the batch', async () => {

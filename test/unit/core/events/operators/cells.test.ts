@@ -1,4 +1,4 @@
-/** A table with its cells, timers and rows, against a plain map (E725). */
+/** A table with its cells, timers, rows and drafts, against a plain map (E549, E725). */
 
 import { NamedRows, TimedRows } from '../../../../../core/events/operators/cell-rows.ts';
 import { type Cell, opened, pinned } from '../../../../../core/events/operators/cells.ts';
@@ -7,6 +7,7 @@ import { StateFullError, StateTable } from '../../../../../core/events/operators
 import { TableCopy } from '../../../../../core/events/operators/table-copy.ts';
 import { TableParts } from '../../../../../core/events/operators/table-parts.ts';
 import { TimeIndex } from '../../../../../core/events/operators/time-index.ts';
+import { TimedFamily } from '../../../../../core/events/operators/timed-cells.ts';
 import { memoryStore } from '../../../../../core/events/store/ordered-store.ts';
 import type { StepState } from '../../../../../plugins/streams/step.ts';
 import { partOfState } from '../../../../../plugins/streams/step-state.ts';
@@ -23,6 +24,7 @@ const BAGS = NamedRows.opener('p', '<row>\0<name>');
 const TOTALS = NamedRows.opener('v', '<name>');
 const SIDES = TimedRows.opener('l\0', '<row>\0<time>\0<rest>');
 const SESSIONS = TimedRows.opener('s\0', '<row>\0<time>');
+const DRAFTS = NamedRows.opener('d', '<name>');
 const COUNTER = pinned<number>('!number');
 
 type Model = Map<string, unknown>;
@@ -40,6 +42,7 @@ class World {
   /** From any earlier call, with its name. */
   handle: readonly [Cell, string] | null = null;
   number = 0;
+  edits = 0;
 
   constructor(seed: number) {
     this.random = new Prng(seed);
@@ -64,8 +67,8 @@ class World {
   }
 }
 
-const namesOf = (cells: readonly Cell[]) =>
-  cells.map((cell) => [cell.family.nameOf(cell).slice(PREFIX.length), cell.value]);
+const nameOf = (cell: Cell): string => cell.family.nameOf(cell).slice(PREFIX.length);
+const namesOf = (cells: readonly Cell[]) => cells.map((cell) => [nameOf(cell), cell.value]);
 
 /** One call of a step, or of an erase. */
 function call(world: World): void {
@@ -87,6 +90,19 @@ function call(world: World): void {
     if (cell !== undefined) cell.set(value);
     else if (value !== undefined) world.handle = [add(), name];
     world.set(name, value);
+  };
+  const ofDraft = (): void => {
+    const [rows, next] = [opened(state, DRAFTS), { number: ++world.number }];
+    const cell = rows.find<typeof next>('', row);
+    assert.equal(cell?.value, model.get(`d${row}`));
+    if (cell?.value === undefined) rows.add('', row, { ...next });
+    else if (cell.draft === undefined) cell.set({ ...next }, true);
+    else {
+      cell.beforeEdit(cell.value, ['number']);
+      cell.value.number = next.number;
+      world.edits += 1;
+    }
+    model.set(`d${row}`, next);
   };
   const anyName = random.pick(Object.values(names));
   const ofTimer = () => write(names.timer, INDEX.in(state).find(timeMs, rest), () => put(INDEX.in(state)));
@@ -147,8 +163,12 @@ function call(world: World): void {
     () => write('!number', opened(state, COUNTER), () => opened(state, COUNTER)),
     () => {
       const [cell, name] = world.handle ?? [];
-      if (cell?.value !== undefined) write(String(name), cell, () => cell);
+      if (cell?.value === undefined) return;
+      // A family by time may have reused it.
+      write(cell.family instanceof TimedFamily ? nameOf(cell) : String(name), cell, () => cell);
     },
+    ofDraft,
+    ofDraft,
     () => {
       state.put(anyName, value);
       world.set(anyName, value);
@@ -235,6 +255,7 @@ t('handles, timers, rows and names show the same entries, through undos, rollbac
     const world = new World(seed);
     try {
       for (let batch = 0; batch < 30; batch += 1) runBatch(world);
+      assert.ok(world.edits > 0);
     } catch (cause) {
       throw new Error(`seed ${seed}: ${(cause as Error).stack}`, { cause });
     }
