@@ -46,8 +46,8 @@ export abstract class RecordCursor implements RangeCursor {
   abstract next(): boolean;
   abstract delivery(): Delivery;
 
-  /** @param matched  null unless its headers are compared already @param matchedMs  their time, or NaN if they have no valid one */
-  protected read(place: StoredPlace, matched: MatchedHeaders | null, matchedMs: number): void {
+  /** @param matched  null unless its headers are compared already. Then `timeMs` has to be set */
+  protected read(place: StoredPlace, matched: MatchedHeaders | null): void {
     const { record } = this;
     const { body, keyEnd, keySize } = record;
     this.writtenMs = record.timeMs;
@@ -58,14 +58,13 @@ export abstract class RecordCursor implements RangeCursor {
     this.isPlain = false;
     const pattern = matched === null ? patternOf(record) : matched.pattern;
     if (pattern === null || !pattern.isPlain) return;
-    const timeMs = matched === null ? pattern.matchedTimeMs(body.bytes) : matchedMs;
-    if (Number.isNaN(timeMs)) return;
+    if (matched === null) this.timeMs = pattern.matchedTimeMs(body.bytes);
+    if (Number.isNaN(this.timeMs)) return;
     const isFilled = matched?.isTimeFilled ?? (pattern.hasFilledTime && pattern.hasMatchedFilledTime(body.known.words));
     const cause = new RecordCause(record, place, pattern, isFilled);
     // If a step has needed the last event, one will probably need this one too. A copy of its data costs less than a second parse.
     this.value = (this.cause?.isEventUsed ? cause.copyOfData() : undefined) ?? jsonValueIn(record);
     if (this.value === undefined) return;
-    this.timeMs = timeMs;
     this.key = keySize < 0 ? '' : RANGE_KEYS.at(body.bytes, keyEnd - keySize, keyEnd);
     this.cause = cause;
     this.isPlain = true;
@@ -74,6 +73,7 @@ export abstract class RecordCursor implements RangeCursor {
 
 /** Its members are declared, so that each is written once. */
 class RecordCause implements Cause {
+  declare readonly source: string;
   declare readonly isTimeFilled: boolean;
   declare readonly isPartial: boolean;
   declare isEventUsed: boolean;
@@ -88,6 +88,7 @@ class RecordCause implements Cause {
   declare private builtAttributes: CloudEvent | undefined;
 
   constructor(record: RecordView, place: RecordOrigin, pattern: HeaderPattern, isTimeFilled: boolean) {
+    this.source = pattern.source;
     this.isTimeFilled = isTimeFilled;
     this.isPartial = false;
     this.isEventUsed = false;
@@ -104,10 +105,6 @@ class RecordCause implements Cause {
   get id(): string {
     this.builtId ??= this.builtAttributes?.id ?? this.pattern.textOf('id', this);
     return this.builtId;
-  }
-
-  get source(): string {
-    return this.pattern.source;
   }
 
   get time(): string {

@@ -4,7 +4,7 @@
  */
 
 import type { RecordedEvent, TopicReader } from 'threadkeeper/plugin';
-import { MergeQueue } from '../../../core/events/time/merge-queue.ts';
+import { MergeQueue, type QueuedPiece } from '../../../core/events/time/merge-queue.ts';
 import type { ReplayRange } from './selection.ts';
 
 interface TapeOptions {
@@ -16,7 +16,11 @@ interface TapeOptions {
   readonly onProblem: (text: string) => void;
 }
 
-export class PartitionTape extends MergeQueue<RecordedEvent> {
+interface TapePiece extends QueuedPiece {
+  at(at: number): RecordedEvent | undefined;
+}
+
+export class PartitionTape extends MergeQueue<TapePiece> {
   readonly #options: TapeOptions;
   #latestMs = Number.NEGATIVE_INFINITY;
 
@@ -44,8 +48,9 @@ export class PartitionTape extends MergeQueue<RecordedEvent> {
     }
     if ((events[0]?.offset ?? next) > from) await this.#reportRemoved(from);
     const piece = events.filter(({ offset }) => offset < this.end);
-    const timesMs = piece.map((recorded) => (this.#latestMs = Math.max(this.#latestMs, timeOf(recorded))));
-    this.fill(piece, timesMs, Math.min(next, this.end));
+    const offsets = piece.map(({ offset }) => offset);
+    const dueMs = piece.map((recorded) => (this.#latestMs = Math.max(this.#latestMs, timeOf(recorded))));
+    this.fill({ length: piece.length, offsets, dueMs, at: (at) => piece[at] }, Math.min(next, this.end));
   }
 
   /** Only events that the retention removed are missing; gaps from compaction are normal. */

@@ -6,15 +6,13 @@ import { type CloudEvent, keyOf, UndecodedEvent } from '../../../core/events/env
 import { type FoundPosition, type InputPosition, placesOf } from '../../../core/events/groups/merge-position.ts';
 import { type GroupPosition, isSettled } from '../../../core/events/groups/offset-tracker.ts';
 import { SkippedRanges } from '../../../core/events/progress/removed-offsets.ts';
-import { UnreadRecord } from '../../../core/events/records/unread-record.ts';
+import type { InputColumns } from '../../../core/events/time/input-columns.ts';
 import {
   type Clearance,
-  dueTimesOf,
   emptyStandIn,
   type InputQueue,
   type OrderedInput,
   type StoredInput,
-  timedRowOf,
   withUnreadable,
 } from '../../../core/events/time/merge-order.ts';
 import { MergeQueue } from '../../../core/events/time/merge-queue.ts';
@@ -23,16 +21,14 @@ import { DEFAULT_AHEAD_MS } from '../../../core/hooks/keyed-operators.ts';
 import type { MergedInput, TopicBounds } from '../../../core/hooks/merge-access.ts';
 import { firstStoredMs } from '../../../core/hooks/topic-rewind.ts';
 import { SerialQueues } from '../../../core/kit/serial-queue.ts';
-import type { ScannedChunk } from '../../events/shared/scanned-chunk.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import type { Topic } from '../../pipelines/base/topics/topic.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
+import { type BytesRule, type Piece, type PieceOptions, PieceReader } from './piece-reader.ts';
 
 /** The event log is read ahead one piece at a time. It responds at once, and decoding all pieces in one turn would block the thread. */
 const BROKER_READS_MAX = 8;
-/** So many events are decoded at once. */
-const SLICE_EVENTS = 256;
 
 interface InputOptions {
   readonly stored: InputPosition | undefined;
@@ -50,8 +46,10 @@ interface InputOptions {
   readonly signal: AbortSignal;
 }
 
-interface Piece extends Pick<ScannedChunk, 'isGapless' | 'hasGaps'> {
-  readonly events: readonly StoredInput[];
+interface ReadPiece {
+  readonly columns: InputColumns;
+  /** As in `PieceReader`. */
+  readonly first: number;
   readonly next: number;
 }
 
@@ -165,8 +163,9 @@ export class MergeInput implements OrderedInput {
     const times = this.rowTimes.get(queue) ?? new RowTimes(queue.next);
     this.rowTimes.set(queue, times);
     const from = Math.max(times.scannedTo, queue.next);
-    for await (const { events, next } of scanOf(topic)(partition, from, signal)) {
-      times.add((await this.#timed(topic, partition, events)).map(timedRowOf), Math.max(from, next));
+    for await (const piece of scanOf(topic)(partition, from, signal)) {
+      const { columns, next } = await this.#timed(topic, piece, { partition, countMax: queue.end - from, takes: null });
+      times.add(columns.timedRows(), Math.max(from, next));
       if (next > from) return true;
     }
     // Retention may have removed all that is left.
@@ -197,62 +196,70 @@ export class MergeInput implements OrderedInput {
     const topic = this.#topic();
     let from = queue.readTo;
     for await (const piece of scanOf(topic)(queue.partition, from, signal)) {
-      await this.#add(topic, queue, piece);
+      const next = await this.#add(topic, queue, piece);
       if (isTurnOver(seams.clock)) await takeTurn(seams.clock);
       if (queue.readTo === from || queue.bytes >= bytes) return;
       // The limit has cut this piece. It may have risen by now, and the next piece would leave a gap.
-      if (queue.readTo < piece.next) return;
+      if (queue.readTo < next) return;
       from = queue.readTo;
     }
     // Retention may have removed all that is left.
     if (from < queue.end) await this.#add(topic, queue, { events: [], next: from });
   }
 
-  async #add(topic: Topic, queue: InputQueue, piece: Piece): Promise<void> {
+  /** @returns the offset after the piece */
+  async #add(topic: Topic, queue: InputQueue, piece: Piece): Promise<number> {
     const { signal, seams } = this.#options;
     const { partition, readTo: from } = queue;
-    const first = piece.events[0]?.offset ?? Infinity;
+    const limit = this.#options.limitOf?.(partition) ?? Infinity;
+    const begun = this.#begun[partition];
+    const isLeft = (offset: number) => offset < limit && !(begun?.ahead.length && isSettled(begun, offset));
+    const takes = limit < Infinity || begun?.ahead.length ? isLeft : null;
+    const { columns, first, next } = await this.#timed(topic, piece, { partition, countMax: queue.end - from, takes });
     const start = first === from ? from : Math.min(first, await boundsOf(topic).startOf(partition, signal));
     if (start > from) {
       this.#warn(`retention removed offsets ${from} to ${start - 1} of partition ${partition} before they were merged`);
       this.removed.add({ topic: this.name, partition, from, end: start });
     }
-    if (piece.hasGaps === true || piece.isGapless === false)
-      this.removed.add({ topic: this.name, partition, from, end: piece.next, isThinned: true });
-    const limit = this.#options.limitOf?.(partition) ?? Infinity;
-    const next = Math.max(from, start, Math.min(piece.next, limit));
-    const allowed = piece.next > limit ? piece.events.filter(({ offset }) => offset < limit) : piece.events;
-    const begun = this.#begun[partition];
-    const left = begun?.ahead.length ? allowed.filter(({ offset }) => !isSettled(begun, offset)) : allowed;
-    const events = await this.#timed(topic, partition, left);
-    queue.fill(events, dueTimesOf(events, seams.clock.now(), this.#input.aheadMs ?? DEFAULT_AHEAD_MS), next);
+    if (piece.isGapless === false || ('hasGaps' in piece && piece.hasGaps === true))
+      this.removed.add({ topic: this.name, partition, from, end: next, isThinned: true });
+    columns.setDueTimes(seams.clock.now(), this.#input.aheadMs ?? DEFAULT_AHEAD_MS);
+    queue.fill(columns, Math.max(from, start, Math.min(next, limit)));
+    return next;
   }
 
   /** Reads the events as far as their order needs it. A piece has at least one stored batch, so the host gets in between (E374). */
-  async #timed(topic: Topic, partition: number, events: readonly StoredInput[]): Promise<readonly StoredInput[]> {
+  async #timed(
+    topic: Topic,
+    piece: Piece,
+    { partition, countMax, takes }: Pick<PieceOptions, 'partition' | 'countMax' | 'takes'>,
+  ): Promise<ReadPiece> {
     const { clock } = this.#options.seams;
-    const staysBytes = this.#bytesRuleFor(topic);
-    const read = (one: StoredInput) => (one instanceof UnreadRecord && !staysBytes(one) ? one.decoded() : one);
-    const timed: StoredInput[] = [];
-    for (let at = 0; at < events.length; at += SLICE_EVENTS) {
-      if (at > 0 && isTurnOver(clock)) await takeTurn(clock);
-      const slice = this.#withStoredTimes(topic, partition, events.slice(at, at + SLICE_EVENTS).map(read));
-      timed.push(...this.#retimed(await decoded(topic, partition, slice)));
+    const bytes = this.#bytesRuleFor(topic);
+    const reader = new PieceReader(piece, {
+      topic: this.name,
+      topicId: this.topicId,
+      partition,
+      countMax,
+      bytes,
+      takes,
+    });
+    for (;;) {
+      const slice = this.#withStoredTimes(topic, partition, reader.readSlice());
+      if (slice.length > 0)
+        reader.complete(this.#retimed(topic.schema === null ? slice : await checked(topic, partition, slice)));
+      const { columns, first, next } = reader;
+      if (next !== null) return { columns, first, next };
+      if (isTurnOver(clock)) await takeTurn(clock);
     }
-    return timed;
   }
 
-  /** Tells whether nothing here has to see a record's event. */
-  #bytesRuleFor({ schema }: Topic): (record: UnreadRecord) => boolean {
+  /** Null if something here has to see each record's event. */
+  #bytesRuleFor({ schema }: Topic): BytesRule | null {
     const { takesBytes = false, retime, timeOf, isReadable, replaysUntilMs, aheadMs } = this.#input;
-    if (!takesBytes || schema !== null || (retime ?? timeOf ?? isReadable ?? aheadMs) !== undefined) return () => false;
-    if (replaysUntilMs === undefined) return (record) => record.readHeaders();
-    const nowMs = this.#options.sortsAll ? this.#options.seams.clock.now() : -Infinity;
-    return (record) =>
-      record.timeMs <= nowMs &&
-      record.readHeaders() &&
-      record.pattern?.isPlain === true &&
-      record.eventMs <= record.timeMs;
+    if (!takesBytes || schema !== null || (retime ?? timeOf ?? isReadable ?? aheadMs) !== undefined) return null;
+    if (replaysUntilMs === undefined) return { storedUntilMs: null };
+    return this.#options.sortsAll ? { storedUntilMs: this.#options.seams.clock.now() } : null;
   }
 
   /** For a merge that stores its events. A record that fails its topic's schema becomes a dead letter. */
@@ -266,7 +273,6 @@ export class MergeInput implements OrderedInput {
     const untilMs = aheadMs === undefined ? replaysUntilMs : this.#options.seams.clock.now();
     if (untilMs === undefined) return events;
     return events.map((one) => {
-      if (one instanceof UnreadRecord) return one;
       const storedMs = firstStoredMs({ ...one, partition }, propagator.rewind) ?? Infinity;
       return storedMs <= untilMs ? { ...one, storedMs } : one;
     });
@@ -317,7 +323,7 @@ export class MergeInput implements OrderedInput {
   }
 }
 
-function scanOf({ propagator }: Topic): Topic['propagator']['scanPartition'] {
+function scanOf({ propagator }: Topic): (partition: number, from: number, signal: AbortSignal) => AsyncIterable<Piece> {
   return propagator.scanUnread() ?? propagator.scanPartition;
 }
 
@@ -326,11 +332,11 @@ function withSortTime(one: StoredInput, timeOf: NonNullable<MergedInput['timeOf'
   return sortTime === null ? { ...one, isUnreadable: true } : { ...one, sortTime };
 }
 
-async function decoded(
+/** By the topic's schema. */
+async function checked(
   topic: Topic,
   partition: number,
   events: readonly StoredInput[],
 ): Promise<readonly StoredInput[]> {
-  if (topic.schema === null) return events;
   return await topic.read(events.map((one) => ({ ...one, topic: topic.name, partition, key: keyOf(one.event) })));
 }

@@ -15,6 +15,7 @@ import {
 } from '../../../core/events/groups/merge-position.ts';
 import type { RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
 import type { PartitionProgress } from '../../../core/events/progress/unmerged.ts';
+import { InputColumns, type MergedEvent } from '../../../core/events/time/input-columns.ts';
 import { type InputLag, InputLags } from '../../../core/events/time/input-lags.ts';
 import {
   type Clearance,
@@ -32,18 +33,20 @@ import { raceAbort } from '../../kit/race-abort.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 import { MergeInput } from './merge-input.ts';
-import { type MergedEvent, TakenBatch, type TakenEvent } from './taken-batch.ts';
+import { TakenBatch } from './taken-batch.ts';
 import { Wakeups } from './wakeups.ts';
 
 /** Nothing announces a new partition, or the end of a transaction on Kafka. */
 const LOOKS = { delayMs: 20, maxDelayMs: 2000 };
 /** How many batches it reads ahead. A batch ends where one partition has nothing in memory, and their shares vary. */
 const AHEAD_BATCHES = 1.5;
+const NO_EVENTS = InputColumns.of([]);
 
 export interface MergedBatch {
-  readonly events: readonly TakenEvent[];
+  readonly events: InputColumns;
   /** The position after them. */
   readonly checkpoint: MergePosition;
+  readonly inputs: readonly MergeInput[];
 }
 
 export interface FeederWait {
@@ -194,7 +197,7 @@ export class MergeRun {
       await raceAbort(this.#look(), this.#signal);
       const wait = yield* this.#mergeAll();
       this.isCutShort = this.#host.isSuspended();
-      if (!this.isCutShort) yield* this.#store([]);
+      if (!this.isCutShort) yield* this.#store(NO_EVENTS);
       this.#noteWait(wait);
       this.#sleeps += 1;
       await this.wakeups.after(count, wait === null ? this.#restMs() : backoffMs(LOOKS, this.#sleeps), this.#signal);
@@ -242,7 +245,7 @@ export class MergeRun {
         const [wait = null] = inputs.map((input) => this.#clear(input, timeMs).cause);
         return holdsEvents ? wait : null;
       }
-      if (step.type !== 'read' && step.type !== 'scan') yield* this.#storeBatch();
+      if (step.type !== 'read' && step.type !== 'scan') yield* this.#storeBatch(step);
       else if (!(await raceAbort(this.#read(step), this.#signal)))
         return `topic ${step.input.name} has an open transaction in partition ${step.queue.partition}`;
       if (isTurnOver(clock)) await takeTurn(clock);
@@ -273,10 +276,10 @@ export class MergeRun {
   }
 
   /** Each partition is read ahead by the share that it has had in this batch. */
-  *#storeBatch(): Generator<MergedBatch> {
+  *#storeBatch(first: MergeStep<MergeInput>): Generator<MergedBatch> {
     const { pace, seams } = this.#host;
     const before = new Map(this.#queues.map((queue) => [queue, queue.bytes]));
-    const { events, bytes, reachedMs } = this.#takeBatch();
+    const { events, bytes, reachedMs } = this.#takeBatch(first);
     if (events.length === 0) {
       this.reachedMs = reachedMs;
       return;
@@ -297,13 +300,13 @@ export class MergeRun {
     return this.#inputs.flatMap(({ queues }) => queues);
   }
 
-  #takeBatch(): TakenBatch {
+  #takeBatch(first: MergeStep<MergeInput>): TakenBatch {
     const { pace, seams } = this.#host;
     const before = this.#positions;
     const lags = this.#inputs.length > 1 ? this.#lags : null;
     const options = { limit: pace.limit, lags, nowMs: seams.clock.now(), isErased: this.#host.erased() };
-    const batch = new TakenBatch(options, this.reachedMs);
-    batch.fillFrom(this.#inputs);
+    const batch = new TakenBatch(this.#inputs, options, this.reachedMs);
+    batch.fill(first);
     if (batch.events.length > 0) this.#beforeBatch = before;
     for (const lag of lags?.take() ?? []) this.#host.onLag(lag);
     this.#sleeps = 0;
@@ -319,7 +322,7 @@ export class MergeRun {
     if (events.length === 0 && text === this.#storedText) return;
     this.isStoring = true;
     try {
-      yield { events, checkpoint };
+      yield { events, checkpoint, inputs: this.#inputs };
       this.#storedText = text;
       this.#beforeBatch = null;
     } finally {

@@ -27,6 +27,7 @@ import { readCheckpoint } from '../../pipelines/event-path/source/checkpoint.ts'
 import type { Extents } from './feeder-reports.ts';
 import { type Feeders, idleTimesOf } from './feeders.ts';
 import type { FeedersHost, HostedPipeline } from './host.ts';
+import type { MergeInput } from './merge-input.ts';
 import { type FeederWait, type MergedBatch, type MergeHost, MergeRun } from './merge-run.ts';
 import { OverdueNotice } from './overdue-notice.ts';
 import { Probe } from './probe.ts';
@@ -101,8 +102,11 @@ export class Merges {
 
   /** For a generator, which stores the events. */
   async *run(config: PipelineConfig, request: MergeRequest, options: RunOptions): Generator {
-    for await (const { events, checkpoint } of this.batches(config, request, options))
-      yield { events: events.map(({ input, stored }) => input.outputOf(stored)), checkpoint };
+    for await (const { events, checkpoint, inputs } of this.batches(config, request, options)) {
+      const byTopic = new Map(inputs.map((input) => [input.name, input]));
+      const outputOf = ({ topic, stored }: MergedEvent) => (byTopic.get(topic) as MergeInput).outputOf(stored);
+      yield { events: events.list().map(outputOf), checkpoint };
+    }
   }
 
   async *batches(

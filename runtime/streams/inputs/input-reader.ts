@@ -14,6 +14,7 @@ import { InputLedger, type NumberSpan } from '../../../core/events/groups/input-
 import { type MergePosition, mergedOffsets } from '../../../core/events/groups/merge-position.ts';
 import { EventRange, nextOf, withoutRanges } from '../../../core/events/records/event-range.ts';
 import { FencedError } from '../../../core/events/results/failure.ts';
+import type { InputColumns } from '../../../core/events/time/input-columns.ts';
 import type { PartitionOffsets } from '../../../core/hooks/steps.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { Fifo } from '../../../core/kit/fifo.ts';
@@ -22,7 +23,6 @@ import { raceAbort } from '../../kit/race-abort.ts';
 import { pauseAfter } from '../../kit/retry.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { fenceOf, type GeneratorLease } from '../../pipelines/base/config/sharing.ts';
-import type { MergedEvent } from '../feeders/taken-batch.ts';
 import { deliveriesOf } from './ordered-range.ts';
 import { claimPosition, type FoundPosition, type PositionPlace, StoredPosition } from './stored-position.ts';
 
@@ -88,18 +88,18 @@ export class Reading {
   }
 
   /** @param read  the position after these events */
-  add(events: readonly MergedEvent[], read: MergePosition): void {
+  add(events: InputColumns, read: MergePosition): void {
     const place = { partition: 0, assignment: this.#assignment, topicId: INPUTS_ID };
     for (const delivery of deliveriesOf(events, this.ledger.next, place)) this.#waiting.push(delivery);
     this.ledger.add(events, read);
-    let bytes = 0;
-    for (let at = 0; at < events.length; at += 1) bytes += events[at]?.stored.bytes ?? 0;
+    const bytes = events.bytesOf(0, events.length);
     this.#bytes += bytes;
-    const last = events.at(-1);
+    const last = events.items[events.length - 1];
     if (last === undefined) return this.stored.saveSoon();
     // Otherwise the next reading would bring it again.
     const next = mergedOffsets(read, last.topic, last.topicId)[last.partition] ?? 0;
-    invariant(last.stored.offset < next, 'E610: the position after a batch is past its events', { next });
+    const offset = events.offsets[events.length - 1] as number;
+    invariant(offset < next, 'E610: the position after a batch is past its events', { next });
     this.#batches.push({ next: this.ledger.next, bytes });
     this.#onEvents();
   }

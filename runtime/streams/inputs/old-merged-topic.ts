@@ -10,6 +10,7 @@ import { COPY_ID, offsetInCopy, placeInCopy } from '../../../core/compat/merged-
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type InputPosition, type MergePosition, placesOf } from '../../../core/events/groups/merge-position.ts';
 import { isSettled } from '../../../core/events/groups/offset-tracker.ts';
+import { InputColumns } from '../../../core/events/time/input-columns.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
@@ -83,7 +84,7 @@ export async function drainCopy(reading: Reading, config: PipelineConfig, servic
   await reading.stored.save();
   await deleteCopy(config.topic, async () => copy?.delete(), seams.log);
   closing.throwIfAborted();
-  reading.add([], withPlace(ledger.read, null));
+  reading.add(InputColumns.of([]), withPlace(ledger.read, null));
 }
 
 function addUnread(reading: Reading, deliveries: readonly Delivery[]): void {
@@ -98,7 +99,10 @@ function addUnread(reading: Reading, deliveries: readonly Delivery[]): void {
   const offsets = [...own.offsets];
   for (const { partition, offset } of unread) offsets[partition] = offset + 1;
   const events = unread.map((stored) => ({ topic: own.topic, topicId: COPY_ID, partition: stored.partition, stored }));
-  reading.add(events, withPlace(read, { ...own, offsets: Array.from(offsets, (offset) => offset ?? 0) }));
+  reading.add(
+    InputColumns.of(events),
+    withPlace(read, { ...own, offsets: Array.from(offsets, (offset) => offset ?? 0) }),
+  );
 }
 
 /** Kafka may never allow it, so nothing waits for that. */

@@ -1,43 +1,30 @@
 /**
- * Events of a stream's inputs, in the order of its merge. They stay undecoded until their batch runs. A range has no object for each
- * event, because those would outlast several collections while they wait for their commit.
+ * Events of a stream's inputs, in the order of its merge. They stay undecoded until their batch runs. A range is a window on the
+ * columns of the merge's batch.
  */
 
 import type { BatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
-import { VarintReader } from '../../../core/events/batch-bytes/varint-reader.ts';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { EventRange, OpenedEvent, type RangePlace } from '../../../core/events/records/event-range.ts';
 import { eventIn } from '../../../core/events/records/event-reader.ts';
 import { KnownHeaders } from '../../../core/events/records/known-headers.ts';
 import { RANGE_KEYS } from '../../../core/events/records/known-keys.ts';
 import type { RangeCursor } from '../../../core/events/records/range-cursor.ts';
-import { type MatchedHeaders, RecordCursor, type StoredPlace } from '../../../core/events/records/record-cursor.ts';
+import { RecordCursor } from '../../../core/events/records/record-cursor.ts';
 import { type BatchBody, recordAt } from '../../../core/events/records/record-view.ts';
 import { RANGE_BYTES_MAX } from '../../../core/events/records/stored-range.ts';
 import { UnreadRecord } from '../../../core/events/records/unread-record.ts';
-import type { MergedEvent } from '../feeders/taken-batch.ts';
-
-/** What records of one stored batch have in common. */
-interface RecordKind extends StoredPlace, MatchedHeaders {
-  readonly topicId: string;
-  readonly body: BatchBody;
-  readonly reader: VarintReader;
-  /** Where the steps get its events. */
-  readonly ordered: RangePlace;
-}
-
-/** One item for each event. */
-interface OrderedRecords {
-  readonly kinds: readonly RecordKind[];
-  /** Where its record begins in its batch. */
-  readonly begins: readonly number[];
-  /** The `time` of its event. Empty on a worker thread, which compares the headers itself. */
-  readonly timesMs: readonly number[];
-}
+import {
+  InputColumns,
+  type InputPlace,
+  type MergedEvent,
+  type RecordKind,
+} from '../../../core/events/time/input-columns.ts';
 
 /** A range as plain data, for a worker thread. */
 export interface SentOrderedRange {
   readonly offset: number;
+  readonly place: OrderedPlace;
   /** What it has of each stored batch. */
   readonly batches: readonly SentBatch[];
   /** For each event: the index of its batch, and where its record begins in there. */
@@ -45,7 +32,7 @@ export interface SentOrderedRange {
   readonly begins: readonly number[];
 }
 
-interface SentBatch extends Pick<RecordKind, 'topic' | 'topicId' | 'partition' | 'ordered'> {
+interface SentBatch extends InputPlace {
   readonly header: BatchHeader;
   readonly bytes: Uint8Array;
 }
@@ -54,12 +41,15 @@ interface SentBatch extends Pick<RecordKind, 'topic' | 'topicId' | 'partition' |
 type OrderedPlace = Omit<RangePlace, 'topic'>;
 
 /** What the steps get for a batch of the merge: ranges, and the events that are decoded already. @param first  the first one's number */
-export function deliveriesOf(events: readonly MergedEvent[], first: number, place: OrderedPlace): readonly Delivery[] {
+export function deliveriesOf(events: InputColumns, first: number, place: OrderedPlace): readonly Delivery[] {
+  const { items, sizes } = events;
   const deliveries: Delivery[] = [];
   for (let at = 0; at < events.length;) {
-    const range = rangeOf(events, at, first + at, place);
-    deliveries.push(range ?? singleOf(events[at] as MergedEvent, first + at, place));
-    at += range?.count ?? 1;
+    const from = at;
+    for (let bytes = 0; at < events.length && bytes < RANGE_BYTES_MAX && items[at]?.stored === null; at += 1)
+      bytes += sizes[at] as number;
+    if (at > from) deliveries.push(new OrderedRange(place, first + from, { columns: events, from, count: at - from }));
+    else deliveries.push(singleOf(items[at++] as MergedEvent, first + from, place));
   }
   return deliveries;
 }
@@ -78,27 +68,13 @@ export function rangeOf(
   number: number,
   place: OrderedPlace,
 ): EventRange | null {
-  if (!(events[from]?.stored instanceof UnreadRecord)) return null;
-  const latest = new Map<BatchBody, RecordKind>();
   const count = countOfRange(events, from);
-  const kinds = new Array<RecordKind>(count);
-  const begins = new Array<number>(count);
-  const timesMs = new Array<number>(count);
-  for (let at = 0; at < count; at += 1) {
-    const { topic, topicId, partition, stored } = events[from + at] as MergedEvent & { stored: UnreadRecord };
-    const { body, pattern, isTimeFilled } = stored;
-    let kind = latest.get(body);
-    if (kind === undefined || kind.pattern !== pattern || kind.isTimeFilled !== isTimeFilled) {
-      const reader = kind?.reader ?? new VarintReader(body.bytes, 0, body.bytes.length);
-      const ordered = kind?.ordered ?? { topic, ...place };
-      kind = { topic, topicId, partition, pattern, isTimeFilled, body, reader, ordered };
-      latest.set(body, kind);
-    }
-    kinds[at] = kind;
-    begins[at] = stored.begin;
-    timesMs[at] = stored.eventMs;
-  }
-  return new OrderedRange(number, { kinds, begins, timesMs });
+  if (count === 0) return null;
+  return new OrderedRange(place, number, {
+    columns: InputColumns.of(events.slice(from, from + count)),
+    from: 0,
+    count,
+  });
 }
 
 function countOfRange(events: readonly MergedEvent[], from: number): number {
@@ -111,43 +87,55 @@ function countOfRange(events: readonly MergedEvent[], from: number): number {
   return at - from;
 }
 
-export class OrderedRange extends EventRange {
-  readonly records: OrderedRecords;
+/** Records of some columns, none of which is decoded. */
+interface Window {
+  readonly columns: InputColumns;
+  readonly from: number;
+  readonly count: number;
+}
 
-  constructor(offset: number, records: OrderedRecords) {
-    super((records.kinds[0] as RecordKind).ordered, offset, records.kinds.length);
-    this.records = records;
+export class OrderedRange extends EventRange {
+  readonly columns: InputColumns;
+  /** The position of its first event in those. */
+  readonly from: number;
+
+  constructor({ partition, assignment, topicId }: OrderedPlace, offset: number, { columns, from, count }: Window) {
+    super({ topic: (columns.items[from] as RecordKind).topic, partition, assignment, topicId }, offset, count);
+    this.columns = columns;
+    this.from = from;
   }
 
-  static received({ offset, batches, indexes, begins }: SentOrderedRange): OrderedRange {
-    const kinds = batches.map(({ header, bytes: sent, ...place }): RecordKind => {
+  static received({ offset, place, batches, indexes, begins }: SentOrderedRange): OrderedRange {
+    const kinds = batches.map(({ topic, topicId, partition, header, bytes: sent }): RecordKind => {
       const bytes = Buffer.from(sent.buffer);
       const body = { bytes, header, known: new KnownHeaders(bytes) };
-      return { ...place, pattern: null, isTimeFilled: false, body, reader: new VarintReader(bytes, 0, bytes.length) };
+      return { topic, topicId, partition, stored: null, body, pattern: null, isTimeFilled: false };
     });
-    return new OrderedRange(offset, { kinds: indexes.map((index) => kinds[index] as RecordKind), begins, timesMs: [] });
+    const columns = new InputColumns(indexes.length, Infinity);
+    for (const index of indexes) columns.items[columns.length++] = kinds[index] as RecordKind;
+    columns.begins.set(begins);
+    return new OrderedRange(place, offset, { columns, from: 0, count: columns.length });
   }
 
   /** It copies the bytes, because a view would take all of its fetch along. A partition keeps its order, so its records rise. */
   toSend(): SentOrderedRange {
     const parts = new Map<BatchBody, { kind: RecordKind; index: number; first: number; last: number }>();
     const [indexes, begins]: [number[], number[]] = [[], []];
-    for (const [at, kind] of this.records.kinds.entries()) {
-      const begin = this.records.begins[at] as number;
+    for (let at = this.from; at < this.from + this.count; at += 1) {
+      const kind = this.columns.items[at] as RecordKind;
+      const begin = this.columns.begins[at] as number;
       const part = parts.get(kind.body) ?? { kind, index: parts.size, first: begin, last: begin };
       parts.set(kind.body, part);
       part.last = begin;
       indexes.push(part.index);
       begins.push(begin - part.first);
     }
-    const batches = Array.from(
-      parts.values(),
-      ({ kind: { topic, topicId, partition, ordered, body }, first, last }) => {
-        const bytes = new Uint8Array(body.bytes.subarray(first, recordAt(body, last).end));
-        return { topic, topicId, partition, ordered, header: body.header, bytes };
-      },
-    );
-    return { offset: this.offset, batches, indexes, begins };
+    const batches = Array.from(parts.values(), ({ kind: { topic, topicId, partition, body }, first, last }) => {
+      const bytes = new Uint8Array(body.bytes.subarray(first, recordAt(body, last).end));
+      return { topic, topicId, partition, header: body.header, bytes };
+    });
+    const { offset, partition, assignment, topicId } = this;
+    return { offset, place: { partition, assignment, topicId }, batches, indexes, begins };
   }
 
   get next(): number {
@@ -155,14 +143,16 @@ export class OrderedRange extends EventRange {
   }
 
   open(): readonly Delivery[] {
-    return this.records.kinds.map((_, at) => this.deliveryAt(at));
+    return Array.from({ length: this.count }, (_, at) => this.deliveryAt(at));
   }
 
   deliveryAt(at: number): Delivery {
-    const kind = this.records.kinds[at] as RecordKind;
-    const record = recordAt(kind.body, this.records.begins[at] as number);
+    const { columns, from, partition, assignment, topicId } = this;
+    const kind = columns.items[from + at] as RecordKind;
+    const record = recordAt(kind.body, columns.begins[from + at] as number);
+    const place = kind.topic === this.topic ? this : { topic: kind.topic, partition, assignment, topicId };
     const origin = { topicId: kind.topicId, partition: kind.partition, offset: record.offset };
-    return new OpenedEvent(kind.ordered, this.offset + at, eventIn(record, kind, RANGE_KEYS), record, origin);
+    return new OpenedEvent(place, this.offset + at, eventIn(record, kind, RANGE_KEYS), record, origin);
   }
 
   cursor(): RangeCursor {
@@ -171,9 +161,8 @@ export class OrderedRange extends EventRange {
 
   slice(from: number, to: number): EventRange {
     if (from === 0 && to === this.count) return this;
-    const { kinds, begins, timesMs } = this.records;
-    const records = { kinds: kinds.slice(from, to), begins: begins.slice(from, to), timesMs: timesMs.slice(from, to) };
-    return new OrderedRange(this.offset + from, records);
+    const window = { columns: this.columns, from: this.from + from, count: to - from };
+    return new OrderedRange(this, this.offset + from, window);
   }
 
   toSettle(): readonly Delivery[] {
@@ -186,20 +175,20 @@ class OrderedCursor extends RecordCursor {
   #at = -1;
 
   constructor(range: OrderedRange) {
-    const { kinds, begins } = range.records;
-    super(recordAt((kinds[0] as RecordKind).body, begins[0] as number));
+    const { columns, from } = range;
+    super(recordAt((columns.items[from] as RecordKind).body, columns.begins[from] as number));
     this.#range = range;
   }
 
   next(): boolean {
-    const { kinds, begins, timesMs } = this.#range.records;
-    const at = this.#at + 1;
-    if (at === kinds.length) return false;
-    const kind = kinds[at] as RecordKind;
-    this.#at = at;
-    this.record.moveTo(kind.body, begins[at] as number);
-    if (timesMs.length === 0) this.read(kind, null, Number.NaN);
-    else this.read(kind, kind, timesMs[at] as number);
+    const { columns, from, count } = this.#range;
+    if (this.#at + 1 === count) return false;
+    this.#at += 1;
+    const at = from + this.#at;
+    const kind = columns.items[at] as RecordKind;
+    this.record.moveTo(kind.body, columns.begins[at] as number);
+    this.timeMs = columns.timesMs[at] as number;
+    this.read(kind, kind.pattern === null ? null : kind);
     return true;
   }
 

@@ -17,8 +17,11 @@ export async function* scanKeys(
     return;
   }
   for (let partition = 0; partition < count; partition += 1)
-    for await (const { events } of scanUnread(partition, from[partition] ?? 0, signal))
-      yield events.map((one) => (one instanceof UnreadRecord ? one : keyed(one.event)));
+    for await (const { records, place } of scanUnread(partition, from[partition] ?? 0, signal)) {
+      const unread: KeyedRecord[] = [];
+      for (let one = records.next(); one !== null; one = records.next()) unread.push(new UnreadRecord(one, place));
+      yield unread;
+    }
 }
 
 function keyed(event: CloudEvent): KeyedRecord {

@@ -26,10 +26,8 @@ function add(ledger: InputLedger, origins: readonly Origin[]): readonly number[]
     return { ...input, offsets: input.offsets.map((next, at) => (lastIn(at) ?? next - 1) + 1) };
   });
   const first = ledger.next;
-  ledger.add(
-    origins.map((one) => ({ ...one, stored: one })),
-    { merged, seen: [] },
-  );
+  const offsets = origins.map(({ offset }) => offset);
+  ledger.add({ length: origins.length, items: origins, offsets }, { merged, seen: [] });
   return origins.map((_, at) => first + at);
 }
 

@@ -5,11 +5,10 @@ import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/en
 import { eventOfRecord } from '../../../../../core/events/envelope/passed-record.ts';
 import { ENTRY_HEADER, EncodedEntry, shortEntry } from '../../../../../core/events/envelope/short-entry.ts';
 import { EventBatchWriter } from '../../../../../core/events/records/event-batch-writer.ts';
-import { eventIn, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
+import { eventIn, patternOf, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
 import { RANGE_KEYS } from '../../../../../core/events/records/known-keys.ts';
 import { RecordBatchWriter } from '../../../../../core/events/records/record-batch-writer.ts';
 import type { RecordView } from '../../../../../core/events/records/record-view.ts';
-import { UnreadRecord } from '../../../../../core/events/records/unread-record.ts';
 import { parseJson } from '../../../../../core/kit/json-text.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
@@ -84,9 +83,8 @@ function eventWithoutPattern(record: RecordView): CloudEvent {
 }
 
 function orderedMsOf(record: RecordView): number {
-  const unread = new UnreadRecord(record, PLACE);
-  unread.readHeaders();
-  return unread.eventMs;
+  const pattern = patternOf(record);
+  return pattern?.isOrdinary ? pattern.matchedTimeMs(record.body.bytes) : Number.NaN;
 }
 
 t('a record that differs little from those before it reads as it does alone', () => {
