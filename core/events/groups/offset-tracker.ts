@@ -3,12 +3,11 @@
  *
  * Events are delivered in the order of their offsets, and may be settled in any order. What is settled beyond the first
  * unsettled event is committed too, as ranges: after a crash it is not delivered again, so no effect is applied twice.
- * Offsets have gaps (aborted batches, compaction), which count as settled. Holds a bit for each unsettled delivery, so the cost
- * does not grow with the millions that pass while one event runs; the consumer's credits bound them.
+ * Offsets have gaps (aborted batches, compaction), which count as settled. It holds the unsettled deliveries as ranges, so
+ * its cost grows neither with a range's events nor with the millions that pass while one event runs.
  */
 
 import { InvariantViolation, invariant } from '../../kit/assert.ts';
-import { Fifo } from '../../kit/fifo.ts';
 import { OffsetJumps } from '../records/offset-jumps.ts';
 
 /** Offsets from `first` (inclusive) to `next` (exclusive). */
@@ -21,30 +20,16 @@ export interface GroupPosition {
   readonly ahead: readonly OffsetRange[];
 }
 
-/** Deliveries whose offsets follow each other. */
-interface Run {
-  readonly first: number;
-  count: number;
-  /** Bit n is set while `first + n` is not settled. */
-  unsettled: number;
-}
+const SPLICED_MAX = 1024;
 
-/** With more bits, V8 would box the number on the heap. */
-const RUN_MAX = 30;
-/** Settled runs behind an unsettled one are removed when there are so many, and they are half of all. */
-const SWEEP_FROM = 64;
-
+/** The methods that take several ranges need them as `joinRanges` gives them. */
 export class OffsetTracker {
-  /** The first one has an unsettled delivery. */
-  readonly #runs = new Fifo<Run>();
-  /** Runs that were settled since the last sweep. */
-  #emptied = 0;
+  /** The deliveries that are not settled, ascending. No two of them touch. */
+  #open: [first: number, next: number][] = [];
   #unsettledCount = 0;
   /** Ranges settled before a restart, and not passed yet. */
   #ahead: readonly OffsetRange[];
   #position: number;
-  /** The run that was found last. Offsets mostly come in order. A removed run is all settled, so finding it does no harm. */
-  #found: Run | undefined;
 
   constructor({ offset, ahead }: GroupPosition) {
     this.#position = offset;
@@ -58,9 +43,7 @@ export class OffsetTracker {
 
   /** The first offset that is not settled, and the offset after the last delivery. */
   get offsets(): { readonly unsettled: number; readonly next: number } {
-    const run = this.#runs.peek();
-    const unsettled = run === undefined ? this.#position : run.first + 31 - Math.clz32(run.unsettled & -run.unsettled);
-    return { unsettled, next: this.#position };
+    return { unsettled: this.#open[0]?.[0] ?? this.#position, next: this.#position };
   }
 
   get hasUnsettled(): boolean {
@@ -89,18 +72,11 @@ export class OffsetTracker {
         offset: first,
         position: this.#position,
       });
-    const { size } = this.#runs;
-    let run = size === 0 ? undefined : this.#runs.peek(size - 1);
+    const last = this.#open.at(-1);
     this.#position = first + count;
     this.#unsettledCount += count;
-    for (let offset = first; offset < this.#position; offset += 1) {
-      if (run === undefined || run.count === RUN_MAX || run.first + run.count !== offset) {
-        run = { first: offset, count: 0, unsettled: 0 };
-        this.#runs.push(run);
-      }
-      run.unsettled |= 1 << run.count;
-      run.count += 1;
-    }
+    if (last?.[1] === first) last[1] = this.#position;
+    else this.#open.push([first, this.#position]);
   }
 
   /** Skips to `next`: there are no events before it. */
@@ -109,58 +85,30 @@ export class OffsetTracker {
     if (this.#ahead.length > 0) this.#ahead = this.#ahead.filter(([, end]) => end > next);
   }
 
-  isOut(offset: number): boolean {
-    const run = this.#find(offset);
-    return run !== undefined && (run.unsettled & (1 << (offset - run.first))) !== 0;
+  /** Whether all offsets from this one to before `next` are delivered, and not settled. */
+  isOut(offset: number, next = offset + 1): boolean {
+    const range = this.#open[this.#indexFrom(offset)];
+    return range !== undefined && range[0] <= offset && next <= range[1];
   }
 
-  areOut(offsets: readonly number[]): boolean {
-    let run: Run | undefined;
-    for (const offset of offsets) {
-      if (run === undefined || offset < run.first || offset >= run.first + run.count) run = this.#find(offset);
-      if (run === undefined || (run.unsettled & (1 << (offset - run.first))) === 0) return false;
-    }
-    return true;
+  areOut(ranges: readonly OffsetRange[]): boolean {
+    return ranges.every((range) => this.isOut(range[0], range[1]));
   }
 
-  /** What could be committed if these offsets were settled too. Changes nothing. */
-  placeWith(offsets: readonly number[] = []): GroupPosition {
-    const coming = this.#bitsOf(offsets);
-    let first: number | null = null;
-    /** The offset after the last unsettled one. */
-    let next = 0;
+  /** What could be committed if these were settled too. Changes nothing. */
+  placeWith(settled: readonly OffsetRange[] = []): GroupPosition {
+    const open = without(this.#open, settled);
+    const first = open[0]?.[0];
+    const isComplete = first !== undefined || sizeOf(settled) >= this.#unsettledCount;
+    invariant(isComplete, 'E15: a position passes no unsettled delivery');
     const ahead: [number, number][] = [];
-    for (const run of this.#runs.items()) {
-      for (let bits = run.unsettled & ~(coming.get(run) ?? 0); bits !== 0; bits &= bits - 1) {
-        const offset = run.first + 31 - Math.clz32(bits & -bits);
-        if (first === null) first = offset;
-        else if (offset > next) ahead.push([next, offset]);
-        next = offset + 1;
-      }
+    for (let at = 0; at < open.length; at += 1) {
+      const begin = (open[at] as OffsetRange)[1];
+      const end = open[at + 1]?.[0] ?? this.#position;
+      if (begin < end) ahead.push([begin, end]);
     }
-    invariant(first !== null || offsets.length >= this.#unsettledCount, 'E15: a position passes no unsettled delivery');
-    if (first !== null && next < this.#position) ahead.push([next, this.#position]);
     for (const [begin, end] of this.#ahead) join(ahead, Math.max(begin, this.#position), end);
     return { offset: first ?? this.#position, ahead };
-  }
-
-  #bitsOf(offsets: readonly number[]): ReadonlyMap<Run, number> {
-    const byRun = new Map<Run, number>();
-    for (let at = 0; at < offsets.length;) {
-      const run = this.#find(offsets[at] as number);
-      if (run === undefined) {
-        at += 1;
-        continue;
-      }
-      let bits = byRun.get(run) ?? 0;
-      for (; at < offsets.length; at += 1) {
-        const index = (offsets[at] as number) - run.first;
-        if (index < 0 || index >= run.count) break;
-        bits |= 1 << index;
-      }
-      byRun.set(run, bits);
-    }
-    return byRun;
   }
 
   /** The number of unsettled events below `end`. From the position on, offsets without an event count too. */
@@ -171,39 +119,27 @@ export class OffsetTracker {
   }
 
   /** Ignores offsets that are not in progress: they were settled before, or belong to another member now. */
-  settle(offsets: readonly number[]): void {
-    let run: Run | undefined;
-    for (const offset of offsets) {
-      if (run === undefined || offset < run.first || offset >= run.first + run.count) run = this.#find(offset);
-      if (run === undefined) continue;
-      const bit = 1 << (offset - run.first);
-      if ((run.unsettled & bit) === 0) continue;
-      run.unsettled ^= bit;
-      this.#unsettledCount -= 1;
-      if (run.unsettled === 0) this.#emptied += 1;
-    }
-    while (this.#runs.peek()?.unsettled === 0) this.#runs.shift();
-    if (this.#emptied < SWEEP_FROM || 2 * this.#emptied < this.#runs.size) return;
-    this.#emptied = 0;
-    for (const kept of this.#runs.drain()) if (kept.unsettled !== 0) this.#runs.push(kept);
+  settle(settled: readonly OffsetRange[]): void {
+    if (settled.length === 0) return;
+    const open = this.#open;
+    const from = this.#indexFrom((settled[0] as OffsetRange)[0]);
+    const touched = open.slice(from, this.#indexFrom((settled.at(-1) as OffsetRange)[1] - 1) + 1);
+    const left = without(touched, settled);
+    this.#unsettledCount -= sizeOf(touched) - sizeOf(left);
+    // A call takes only so many arguments.
+    if (left.length <= SPLICED_MAX) open.splice(from, touched.length, ...left);
+    else this.#open = open.slice(0, from).concat(left, open.slice(from + touched.length));
   }
 
-  #find(offset: number): Run | undefined {
-    if (this.#found === undefined || !has(this.#found, offset)) this.#found = this.#search(offset);
-    return this.#found;
-  }
-
-  #search(offset: number): Run | undefined {
+  /** The position of the first open range that ends after this offset. */
+  #indexFrom(offset: number): number {
     let low = 0;
-    let high = this.#runs.size - 1;
-    while (low <= high) {
-      const place = (low + high) >>> 1;
-      const run = this.#runs.peek(place) as Run;
-      if (has(run, offset)) return run;
-      if (run.first < offset) low = place + 1;
-      else high = place - 1;
+    for (let high = this.#open.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if ((this.#open[middle] as OffsetRange)[1] <= offset) low = middle + 1;
+      else high = middle;
     }
-    return undefined;
+    return low;
   }
 
   /** Whether it was settled before a restart. Forgets ranges that end with it or before. */
@@ -214,8 +150,40 @@ export class OffsetTracker {
   }
 }
 
-function has({ first, count }: Run, offset: number): boolean {
-  return offset >= first && offset < first + count;
+/** The same offsets as ascending ranges, no two of which touch. It sorts the list, and may change its ranges. */
+export function joinRanges(ranges: [first: number, next: number][]): readonly OffsetRange[] {
+  if (ranges.length <= 1) return ranges;
+  const joined: [number, number][] = [];
+  for (const range of ranges.sort((one, other) => one[0] - other[0])) {
+    const last = joined.at(-1);
+    if (last !== undefined && range[0] <= last[1]) last[1] = Math.max(last[1], range[1]);
+    else joined.push(range);
+  }
+  return joined;
+}
+
+/** How many offsets they have. */
+export function sizeOf(ranges: readonly OffsetRange[]): number {
+  let size = 0;
+  for (const range of ranges) size += range[1] - range[0];
+  return size;
+}
+
+/** Both lists ascend. A range that loses nothing stays the same object. */
+function without(ranges: readonly [number, number][], removed: readonly OffsetRange[]): [number, number][] {
+  const left: [number, number][] = [];
+  let at = 0;
+  for (const range of ranges) {
+    let first = range[0];
+    for (let gone = removed[at]; gone !== undefined && gone[0] < range[1]; gone = removed[++at]) {
+      if (gone[0] > first) left.push([first, gone[0]]);
+      first = Math.max(first, gone[1]);
+      // It may reach into the next range.
+      if (gone[1] > range[1]) break;
+    }
+    if (first < range[1]) left.push(first === range[0] ? range : [first, range[1]]);
+  }
+  return left;
 }
 
 export function isSettled(position: GroupPosition, offset: number): boolean {

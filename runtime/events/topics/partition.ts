@@ -147,7 +147,7 @@ export class Partition {
   #latest: CommittedBatch | null = null;
   /** Called after each change: listeners wait for an owner, or for events. */
   readonly #watchers = new Set<() => void>();
-  readonly #followers = new Map<(batch: CommittedBatch) => void, () => boolean>();
+  readonly #followers = new Map<(batch: CommittedBatch) => void, (count: number) => boolean>();
 
   constructor(options: PartitionOptions) {
     this.#options = options;
@@ -513,9 +513,9 @@ export class Partition {
    * Calls the listener, before those of `watch`, with each batch that is written here and immediately visible. Some
    * batches may be skipped.
    * @returns a function that removes the listener
-   * @param wantsCopies  called when a batch is sent. Its events are copied only if a follower returns true.
+   * @param wantsCopies  called with the number of events when a batch is sent. Its events are copied only if a follower returns true.
    */
-  follow(listener: (batch: CommittedBatch) => void, wantsCopies: () => boolean): () => void {
+  follow(listener: (batch: CommittedBatch) => void, wantsCopies: (count: number) => boolean): () => void {
     this.#followers.set(listener, wantsCopies);
     return () => this.#followers.delete(listener);
   }
@@ -578,7 +578,7 @@ export class Partition {
       const events = eventsOf(batch);
       const bytes = this.#encode(batch, events);
       // Now, because producers may change their objects before the answer comes.
-      const copies = !batch.stamp.isTransactional && this.#areCopiesWanted ? copyEvents(events) : null;
+      const copies = !batch.stamp.isTransactional && this.#areCopiesWanted(events.length) ? copyEvents(events) : null;
       const answer = await opening.link.append(this.topic, this.index, bytes);
       // An answer for few partitions can overtake one for many. But what readers see grows batch by batch.
       await before;
@@ -593,8 +593,8 @@ export class Partition {
     this.#pumpSoon();
   }
 
-  get #areCopiesWanted(): boolean {
-    for (const wantsCopies of this.#followers.values()) if (wantsCopies()) return true;
+  #areCopiesWanted(count: number): boolean {
+    for (const wantsCopies of this.#followers.values()) if (wantsCopies(count)) return true;
     return false;
   }
 

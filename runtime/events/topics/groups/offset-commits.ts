@@ -10,7 +10,13 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
-import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import {
+  type GroupPosition,
+  joinRanges,
+  type OffsetRange,
+  type OffsetTracker,
+  sizeOf,
+} from '../../../../core/events/groups/offset-tracker.ts';
 import type { PositionNote } from '../../../../core/events/groups/position-note.ts';
 import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
 import { countOf } from '../../../../core/events/records/event-range.ts';
@@ -34,8 +40,8 @@ interface Cursor {
   readonly tracker: OffsetTracker;
 }
 
-/** Offsets by partition. */
-export type SettledOffsets = ReadonlyMap<number, readonly number[]>;
+/** By partition, as `joinRanges` gives them. */
+export type SettledOffsets = ReadonlyMap<number, readonly OffsetRange[]>;
 
 export interface OffsetCommitsOptions {
   readonly group: string;
@@ -53,7 +59,7 @@ export interface OffsetCommitsOptions {
 interface Move {
   readonly partition: number;
   readonly committed: CommittedOffset;
-  readonly settled: readonly number[];
+  readonly settled: readonly OffsetRange[];
   readonly cursor: Cursor;
 }
 
@@ -84,7 +90,7 @@ export class OffsetCommits {
       if (cursor === null) continue;
       cursor.tracker.settle(settled);
       this.#unsaved.add(partition);
-      this.#pace.settled(settled.length);
+      this.#pace.settled(sizeOf(settled));
     }
     if (this.#unsaved.size === 0) return Promise.resolve();
     if (this.#nextRound === null) {
@@ -131,7 +137,7 @@ export class OffsetCommits {
     }
   }
 
-  async #moveOf(member: OffsetHolder, partition: number, settled: readonly number[]): Promise<Move> {
+  async #moveOf(member: OffsetHolder, partition: number, settled: readonly OffsetRange[]): Promise<Move> {
     await this.#requireHis(member, partition);
     const cursor = member.cursor(partition);
     if (cursor === null) throw fenced(this.#options.group, partition);
@@ -257,19 +263,23 @@ export class OffsetCommits {
 /** @param guarded  partitions that must not have moved, even if nothing of them is settled. Default: none */
 export function offsetsOf(deliveries: readonly Delivery[], guarded: readonly number[] = []): SettledOffsets {
   // Writing an unchanged offset proves that no other process has moved it, or taken the partition.
-  const offsets = new Map<number, number[]>(guarded.map((partition) => [partition, []]));
-  // Deliveries mostly come partition by partition.
-  let [last, ofLast] = [-1, [] as number[]];
+  const found = new Map<number, [number, number][]>(guarded.map((partition) => [partition, []]));
+  // Deliveries mostly come partition by partition, and in order.
+  let [last, ofLast] = [-1, [] as [number, number][]];
   for (const delivery of deliveries) {
     const { partition, offset } = delivery;
     if (partition !== last) {
       last = partition;
-      ofLast = offsets.get(partition) ?? [];
-      offsets.set(partition, ofLast);
+      ofLast = found.getOrInsert(partition, []);
     }
     // A stored range has no gap.
-    for (let at = 0, count = countOf(delivery); at < count; at += 1) ofLast.push(offset + at);
+    const next = offset + countOf(delivery);
+    const before = ofLast.at(-1);
+    if (before?.[1] === offset) before[1] = next;
+    else ofLast.push([offset, next]);
   }
+  const offsets = new Map<number, readonly OffsetRange[]>();
+  for (const [partition, ranges] of found) offsets.set(partition, joinRanges(ranges));
   return offsets;
 }
 

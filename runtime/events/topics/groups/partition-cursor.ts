@@ -2,8 +2,9 @@
  * One partition while a member of a group has it: fetched events, unsettled deliveries, and the offset to commit.
  *
  * Fetches ahead of the pulls, a batch of bytes at a time, and unpacks and decodes when pulled. If it has fetched everything and has room, it gets new
- * batches directly: most readers never ask the owner. A reader that keeps up gets copies of the events themselves; one that lags keeps
- * their bytes, which need less memory. Once revoked it delivers nothing, and unsettled deliveries belong to the next member.
+ * batches directly: most readers never ask the owner. A reader that keeps up gets copies of the events themselves; one that lags, or
+ * takes ranges, keeps their bytes, which need less memory.
+ * Once revoked it delivers nothing, and unsettled deliveries belong to the next member.
  */
 
 import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
@@ -19,6 +20,8 @@ import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequenc
 export const FETCH_BYTES = 512 << 10;
 /** A cursor with more than this lags. */
 const COPIED_BYTES_MAX = 512 << 10;
+/** From so many events on, a batch costs less as a range of bytes than as copies. */
+const RANGE_EVENTS_MIN = 16;
 const READ_AGAIN_MS = 1000;
 
 export interface CursorEvents {
@@ -73,6 +76,8 @@ export class PartitionCursor {
   /** Batches that were committed since the open request was sent. They mostly follow its answer: without them, a busy partition would always be behind. */
   #news: CommittedBatch[] = [];
   #isRevoked = false;
+  /** Whether its reader has asked for undecoded events. */
+  #takesRecords = false;
   #bytes = 0;
   #unpackedBytes = 0;
 
@@ -84,7 +89,7 @@ export class PartitionCursor {
     this.#stop = [
       partition.follow(
         (batch) => this.#onCommitted(batch),
-        () => this.#keepsUp,
+        (count) => this.#wantsCopies(count) && this.#fetchAt >= this.partition.highWater,
       ),
       partition.watch(() => this.fetch()),
     ];
@@ -151,6 +156,7 @@ export class PartitionCursor {
   /** The next unsettled events, undecoded. Null if `next` has to take the first of them. */
   nextRecords(max: number): StoredRecords | null {
     const { tracker } = this;
+    this.#takesRecords = true;
     const chunk = this.#chunks[0];
     if (chunk === undefined || tracker.hasSettledAhead) return null;
     const records = chunk.events.cut?.(tracker.position, max) ?? null;
@@ -183,7 +189,7 @@ export class PartitionCursor {
     } catch (error) {
       // Its checksum is right, so no later attempt will read it either.
       this.#events.onProblem(`${this.partition.topic}/${this.partition.index}: offset ${offset}: ${String(error)}`);
-      this.tracker.settle([offset]);
+      this.tracker.settle([[offset, offset + 1]]);
       return null;
     }
   }
@@ -205,8 +211,9 @@ export class PartitionCursor {
     this.#events.onBytes(bytes);
   }
 
-  get #keepsUp(): boolean {
-    return this.#bytes < COPIED_BYTES_MAX && this.#fetchAt >= this.partition.highWater;
+  /** @param count  the events of a batch */
+  #wantsCopies(count: number): boolean {
+    return this.#bytes < COPIED_BYTES_MAX && !(this.#takesRecords && count >= RANGE_EVENTS_MIN);
   }
 
   /** Takes only the very next batch. Others are fetched: transactions leave gaps, and batches without room were skipped. */
@@ -220,7 +227,7 @@ export class PartitionCursor {
     }
     if (first !== this.#fetchAt) return;
     this.#fetchAt = next;
-    const copies = this.#bytes < COPIED_BYTES_MAX ? batch.copyEvents() : null;
+    const copies = this.#wantsCopies(next - first) ? batch.copyEvents() : null;
     const logged =
       copies === null
         ? this.#decode({ bytes, aborted: [] }, first)

@@ -6,6 +6,7 @@
 
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
+import type { OffsetRange } from '../../../../core/events/groups/offset-tracker.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
@@ -54,15 +55,16 @@ export class UnsettledBytes {
   }
 
   /** @param committed  the subscriber holds the events until then */
-  settle(partition: number, offsets: Iterable<number>, committed?: Promise<void>): void {
+  settle(partition: number, ranges: readonly OffsetRange[], committed?: Promise<void>): void {
     const sizes = this.#sizes.get(partition);
     if (sizes === undefined || sizes.size === 0) return;
-    for (const offset of offsets) {
-      const bytes = sizes.get(offset) ?? 0;
-      sizes.delete(offset);
-      if (bytes < LARGE_RECORD_BYTES) this.#release(bytes);
-      else void this.#releaseLarge(bytes, committed);
-    }
+    for (const [first, next] of ranges)
+      for (let offset = first; offset < next; offset += 1) {
+        const bytes = sizes.get(offset) ?? 0;
+        sizes.delete(offset);
+        if (bytes < LARGE_RECORD_BYTES) this.#release(bytes);
+        else void this.#releaseLarge(bytes, committed);
+      }
   }
 
   /** Waits until the subscriber has let go of the event, so that its memory is freed before the next one is read. */
@@ -91,7 +93,11 @@ export class UnsettledBytes {
   }
 
   revoke(partition: number): void {
-    this.settle(partition, this.#sizes.get(partition)?.keys() ?? []);
+    const offsets = this.#sizes.get(partition)?.keys() ?? [];
+    this.settle(
+      partition,
+      Array.from(offsets, (offset) => [offset, offset + 1]),
+    );
     this.#sizes.delete(partition);
   }
 

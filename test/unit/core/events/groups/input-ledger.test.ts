@@ -77,6 +77,20 @@ t('through any crashes, the stored position covers exactly the settled events', 
   }
 });
 
+t('it keeps an open event while thousands pass it, and after they are dropped', () => {
+  const ledger = new InputLedger(START);
+  const next = (from: number) => Array.from({ length: 100 }, (_, at) => origin('a', 0, 2 * (from + at)));
+  for (let from = 0; from < 9000; from += 100) {
+    add(ledger, next(from));
+    ledger.settle([[from === 1000 ? 1001 : from, from + 99]]);
+    if (from === 3000) ledger.settle([[1000, 1001]]);
+    const open = from >= 1000 && from < 3000 ? 1000 : from + 99;
+    assert.is(ledger.positionWith([]).merged[0]?.offsets[0], 2 * open);
+    ledger.settle([[from + 99, from + 100]]);
+  }
+  assert.equal([ledger.open, ledger.openByTopic().get('a')], [0, 0]);
+});
+
 t('an event cannot be settled twice', () => {
   const ledger = new InputLedger(START);
   add(

@@ -1,9 +1,11 @@
-import { combinePlaces, OffsetTracker } from '../../../../../core/events/groups/offset-tracker.ts';
+import { combinePlaces, joinRanges, OffsetTracker } from '../../../../../core/events/groups/offset-tracker.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('events/groups/offset-tracker');
+
+const rangesOf = (offsets: readonly number[]) => joinRanges(offsets.map((offset) => [offset, offset + 1]));
 
 /** Delivers offsets 0, 2, 4 …: every second one was compacted. */
 function withGaps(count: number): OffsetTracker {
@@ -15,7 +17,7 @@ function withGaps(count: number): OffsetTracker {
 
 t('offsets in gaps, beyond the deliveries, or settled before are ignored', () => {
   const tracker = withGaps(5);
-  tracker.settle([0, 0, 4, 4, 3, 7, 10, 2 ** 40]);
+  tracker.settle(rangesOf([0, 0, 4, 4, 3, 7, 10, 2 ** 40]));
   const out = Array.from({ length: 12 }, (_, offset) => offset).filter((offset) => tracker.isOut(offset));
   assert.equal([out, tracker.lagTo(10, 0)], [[2, 6, 8], 3]);
 });
@@ -29,8 +31,8 @@ t(
       for (const index of order) {
         settled.add(index);
         const expected = [0, 1, 2, 3].find((candidate) => !settled.has(candidate)) ?? 4;
-        const preview = tracker.placeWith([index * 2]);
-        tracker.settle([index * 2]);
+        const preview = tracker.placeWith(rangesOf([index * 2]));
+        tracker.settle(rangesOf([index * 2]));
         assert.is(tracker.placeWith().offset, expected * 2, `${order}`);
         assert.equal(tracker.placeWith(), preview, 'the preview was right');
         const covered = [0, 1, 2, 3].filter((one) =>
@@ -47,7 +49,7 @@ t(
 t('adjacent settled offsets form one range', () => {
   const tracker = new OffsetTracker({ offset: 0, ahead: [] });
   for (let offset = 0; offset < 100; offset++) tracker.deliver(offset);
-  tracker.settle([28, 29, 30, 31, 80]);
+  tracker.settle(rangesOf([28, 29, 30, 31, 80]));
   assert.equal(tracker.placeWith(), {
     offset: 0,
     ahead: [
@@ -76,11 +78,11 @@ t('events settled ahead before a restart are not delivered again, and stay commi
   });
   assert.not(tracker.deliver(5));
   assert.ok(tracker.deliver(6));
-  tracker.settle([3]);
+  tracker.settle(rangesOf([3]));
   assert.equal(tracker.placeWith(), { offset: 6, ahead: [[9, 10]] });
-  tracker.settle([6]);
+  tracker.settle(rangesOf([6]));
   for (const offset of [7, 8]) assert.ok(tracker.deliver(offset));
-  tracker.settle([7, 8]);
+  tracker.settle(rangesOf([7, 8]));
   assert.not(tracker.deliver(9));
   assert.equal(tracker.placeWith(), { offset: 10, ahead: [] });
 });
@@ -108,8 +110,8 @@ t('among many deliveries, with and without gaps, each one is out until it is set
       }
       const share = prng.between(0, 4) / 4;
       const settled = delivered.filter(() => prng.chance(share));
-      const preview = tracker.placeWith(settled);
-      tracker.settle(prng.chance(0.5) ? settled : settled.toReversed());
+      const preview = tracker.placeWith(rangesOf(settled));
+      tracker.settle(rangesOf(prng.chance(0.5) ? settled : settled.toReversed()));
       for (const offset of settled) out.delete(offset);
       const [first = next] = out;
       const ahead = preview.ahead.flatMap(([from, to]) => Array.from({ length: to - from }, (_, at) => from + at));
@@ -131,10 +133,16 @@ t('a range is delivered as its events would be one by one', () => {
   const offsets = Array.from({ length: 100 }, (_, at) => 5 + at);
   tracker.deliver(4);
   tracker.deliverRange(5, 100);
-  assert.equal([tracker.areOut(offsets), tracker.areOut([104, 105]), tracker.lagTo(105, 0)], [true, false, 101]);
-  assert.equal(tracker.placeWith(offsets), { offset: 4, ahead: [[5, 105]] });
-  tracker.settle(offsets.slice(20, 70));
-  assert.equal([tracker.areOut(offsets), tracker.placeWith([4])], [false, { offset: 5, ahead: [[25, 75]] }]);
+  assert.equal(
+    [tracker.areOut(rangesOf(offsets)), tracker.areOut(rangesOf([104, 105])), tracker.lagTo(105, 0)],
+    [true, false, 101],
+  );
+  assert.equal(tracker.placeWith(rangesOf(offsets)), { offset: 4, ahead: [[5, 105]] });
+  tracker.settle(rangesOf(offsets.slice(20, 70)));
+  assert.equal(
+    [tracker.areOut(rangesOf(offsets)), tracker.placeWith(rangesOf([4]))],
+    [false, { offset: 5, ahead: [[25, 75]] }],
+  );
   assert.throws(() => tracker.deliverRange(104, 2), /E15/);
 });
 
@@ -150,7 +158,7 @@ t('a gap at the end is skipped once all events before it are settled', () => {
   tracker.deliver(0);
   tracker.passTo(5);
   assert.is(tracker.placeWith().offset, 0);
-  tracker.settle([0]);
+  tracker.settle(rangesOf([0]));
   assert.is(tracker.placeWith().offset, 5);
 });
 
@@ -161,7 +169,7 @@ t('the lag counts what is not settled, and no offset without an event once it is
   assert.is(tracker.lagTo(10, 0), 2 + 6);
   tracker.passTo(4);
   assert.is(tracker.lagTo(10, 0), 2 + 5);
-  tracker.settle([0]);
+  tracker.settle(rangesOf([0]));
   assert.is(tracker.lagTo(10, 0), 1 + 5);
   assert.is(tracker.lagTo(4, 0), 1);
   assert.is(tracker.lagTo(10, 9), 1 + 1, 'retention has removed what was not read');
@@ -169,7 +177,7 @@ t('the lag counts what is not settled, and no offset without an event once it is
 
 t('settling an offset twice, or one that is not in progress, changes nothing', () => {
   const tracker = withGaps(2);
-  tracker.settle([2, 2, 99, 1]);
+  tracker.settle(rangesOf([2, 2, 99, 1]));
   assert.equal(tracker.placeWith(), { offset: 0, ahead: [[1, 4]] });
 });
 
@@ -177,9 +185,19 @@ t('all that passes one unsettled event is one range, whatever gaps it has', () =
   const tracker = withGaps(1);
   for (let offset = 2; offset < 20_000; offset += 2) {
     tracker.deliver(offset);
-    tracker.settle([offset]);
+    tracker.settle(rangesOf([offset]));
   }
   assert.equal([tracker.placeWith(), tracker.isOut(0)], [{ offset: 0, ahead: [[1, 19_999]] }, true]);
+});
+
+t('one commit may leave very many holes', () => {
+  const tracker = new OffsetTracker({ offset: 0, ahead: [] });
+  tracker.deliver(0);
+  tracker.deliverRange(2, 400_000);
+  tracker.deliver(500_000);
+  tracker.settle(rangesOf(Array.from({ length: 200_000 }, (_, at) => 2 + 2 * at)));
+  const out = [0, 2, 3, 400_000, 400_001, 500_000].map((offset) => tracker.isOut(offset));
+  assert.equal([out, tracker.lagTo(500_001, 0)], [[true, false, true, false, true, true], 200_002]);
 });
 
 t('an offset that goes back violates an invariant', () => {

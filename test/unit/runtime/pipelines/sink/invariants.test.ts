@@ -10,7 +10,6 @@ import { KeyStore } from '../../../../../core/events/state/key-store.ts';
 import type { StoreRecord } from '../../../../../core/events/state/record-format.ts';
 import { UncommittedKeys } from '../../../../../core/events/state/uncommitted-keys.ts';
 import { InvariantViolation } from '../../../../../core/kit/assert.ts';
-import { Fifo } from '../../../../../core/kit/fifo.ts';
 import { loadConfig } from '../../../../../runtime/app/config/load.ts';
 import { EventLogTopics } from '../../../../../runtime/app/data/directory/local-topics.ts';
 import { SYSTEM_SEAMS } from '../../../../../runtime/events/shared/seams.ts';
@@ -202,8 +201,9 @@ for (const [more, claim] of [
 
 t('a position that would pass an unsettled delivery is not given out', () => {
   const tracker = new OffsetTracker({ offset: 0, ahead: [] });
-  plant(Fifo.prototype, { push() {} });
+  plant(Array.prototype, { push: () => 0 });
   tracker.deliver(0);
+  repair();
   assert.match(assert.throws(() => tracker.placeWith(), InvariantViolation).message, 'E15');
 });
 
