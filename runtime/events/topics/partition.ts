@@ -430,7 +430,8 @@ export class Partition {
 
   /** Where the written events end, including those that readers cannot see yet. Null once closed. */
   async writtenEnd(): Promise<number | null> {
-    if (this.#showsAllWritten) return this.highWater;
+    const { knownEnd } = this;
+    if (knownEnd !== null) return knownEnd;
     return await this.#atOwner(async (opening) => {
       const end = await this.#listOffset(opening.link, LATEST, READ_UNCOMMITTED);
       [opening.writtenEnd, opening.wasAskedForEnd] = [Math.max(opening.writtenEnd, end), true];
@@ -438,12 +439,13 @@ export class Partition {
     });
   }
 
-  /** Whether the owner can have nothing beyond the high-water mark (E677). */
-  get #showsAllWritten(): boolean {
+  /** `writtenEnd` without a wait: the high-water mark, if the owner can have nothing beyond it (E677). Otherwise null. */
+  get knownEnd(): number | null {
     const opening = this.#opening;
-    if (this.#options.isOnlyWriter !== true || opening?.wasAskedForEnd !== true || this.#leaving !== null) return false;
+    if (this.#options.isOnlyWriter !== true || opening?.wasAskedForEnd !== true || this.#leaving !== null) return null;
+    const { stable } = this.#extent;
     const isAtRest = this.#isComplete && this.#queue.isAtRest && this.#markers.size === 0 && !this.#mayShowMore;
-    return isAtRest && opening.writtenEnd <= this.highWater && this.#closedFor === null;
+    return isAtRest && opening.writtenEnd <= stable && this.#closedFor === null ? stable : null;
   }
 
   /** Asks the owner, because `start` follows a removal only with its next report. */

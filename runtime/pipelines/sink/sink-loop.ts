@@ -78,7 +78,21 @@ export class SinkLoop {
       return;
     }
     if (outage === null && fates.outage !== null) this.#monitor.look();
-    this.onChange();
+    if (!this.#onlyCommit()) this.onChange();
+  }
+
+  /** The end of a commit is a change too. So if nothing but that commit is left to do, the other steps can wait for it. */
+  #onlyCommit(): boolean {
+    const { committer, intake } = this.#parts;
+    const { driver, isRunning } = this.#sink;
+    if (!isRunning || driver.awaitsOnlyCommit !== true) return false;
+    committer.gathers = driver.resultsPerCommit ?? 1;
+    committer.run();
+    if (!committer.isCommitting) return false;
+    intake.pullIfRoom();
+    this.#monitor.watch();
+    this.wake();
+    return true;
   }
 
   #recount(): void {

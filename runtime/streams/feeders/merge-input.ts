@@ -109,6 +109,13 @@ export class MergeInput implements OrderedInput {
     return this.#settledAhead === undefined ? { ...place, offsets } : { ...place, offsets, ahead: this.#settledAhead };
   }
 
+  /** Whether its `position` is still this one, which it has given. */
+  isAt({ topicId, offsets, ahead }: InputPosition): boolean {
+    if (topicId !== this.topicId || ahead !== this.#settledAhead || offsets.length !== this.queues.length) return false;
+    for (const { partition, next } of this.queues) if (offsets[partition] !== next) return false;
+    return true;
+  }
+
   /** Whether it is on this app's event log, which announces the events of all writers. */
   get isLocal(): boolean {
     return this.#watched !== null && this.#watched.propagator.external === undefined;
@@ -122,6 +129,21 @@ export class MergeInput implements OrderedInput {
     this.#begun = position === undefined ? [] : placesOf(position);
     this.#settledAhead = position?.ahead;
     this.queues = this.#begun.map(({ offset }, partition) => new MergeQueue(partition, offset));
+  }
+
+  /** Like `look`, if its topic knows where it ends, and has only got more events. @returns false if you have to call `look` */
+  lookAtOnce(): boolean {
+    if (this.#ahead.size > 0 || this.#group !== null || this.#options.limitOf !== undefined) return false;
+    const extent = boundsOf(this.#topic()).knownExtent?.() ?? null;
+    if (extent === null || extent.topicId !== this.#topicId) return false;
+    const { ends } = extent;
+    if (ends.length !== this.#partitions || ends.length !== this.queues.length) return false;
+    for (const queue of this.queues) {
+      const end = ends[queue.partition] as number;
+      if (queue.next > end) return false;
+      queue.end = end;
+    }
+    return true;
   }
 
   /** Finds out where the partitions end now. */
@@ -313,9 +335,20 @@ export class MergeInput implements OrderedInput {
     if (topic === this.#watched) return topic;
     this.#watched = topic;
     boundsOf(topic).watch(onMore, signal);
-    topic.listeners.add(onMore);
-    signal.addEventListener('abort', () => topic.listeners.delete(onMore), { once: true });
+    // The watch usually comes first, but it misses added partitions, and a transaction whose marker is still held back.
+    const onPublished = (): void => {
+      if (!this.#hasSeenEndsOf(topic)) onMore();
+    };
+    topic.listeners.add(onPublished);
+    signal.addEventListener('abort', () => topic.listeners.delete(onPublished), { once: true });
     return topic;
+  }
+
+  #hasSeenEndsOf({ propagator }: Topic): boolean {
+    const ends = propagator.bounds?.knownExtent?.()?.ends;
+    if (ends?.length !== this.queues.length) return false;
+    for (const { partition, end } of this.queues) if (ends[partition] !== end) return false;
+    return true;
   }
 
   #warn(text: string): void {

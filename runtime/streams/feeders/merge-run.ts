@@ -7,6 +7,7 @@
  */
 
 import {
+  type InputPosition,
   type MergePosition,
   type MovedInputs,
   mergePositionIn,
@@ -24,7 +25,7 @@ import {
   type MergeStep,
   nextStep,
 } from '../../../core/events/time/merge-order.ts';
-import type { MergePace } from '../../../core/events/time/merge-pace.ts';
+import type { BatchSize, MergePace } from '../../../core/events/time/merge-pace.ts';
 import { MergeWatch } from '../../../core/events/time/overdue.ts';
 import type { MergeRequest } from '../../../core/hooks/merge-access.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
@@ -67,6 +68,8 @@ export interface MergeHost {
   limitOf?(topic: string, partition: number): number;
   /** Step 2 of a clearance. @returns its `beforeMs` */
   untilFed(topic: string, wait: FeederWait): Promise<number>;
+  /** Whether that step has nothing to wait for now: no pipeline writes to the topic, and no publish is half done. */
+  isFed(topic: string): boolean;
   seenOutputs(): readonly SeenOutput[];
   readMoved(): Promise<MovedInputs>;
   /** Tells whether a running erase is about to remove an event from its topic. Null if none runs. */
@@ -107,7 +110,10 @@ export class MergeRun {
   readonly #clearings = new Map<MergeInput, Clearing>();
   readonly #lags = new InputLags();
   readonly #watch = new MergeWatch();
-  #storedText: string;
+  /** The checkpoint of its last batch, or the one at which it has begun. */
+  #stored: unknown;
+  /** Null until it has made a checkpoint that equals that one. */
+  #latest: MergePosition | null = null;
   /** The positions without the batch that is on its way. Null if none is. */
   #beforeBatch: MergePosition['merged'] | null = null;
   /** A new clearance shows it until it has found its own, so that the log does not get a second notice. */
@@ -121,7 +127,7 @@ export class MergeRun {
     const { merged } = mergePositionIn(checkpoint);
     this.#host = host;
     this.#signal = signal;
-    this.#storedText = JSON.stringify(checkpoint);
+    this.#stored = checkpoint;
     this.wakeups = new Wakeups(seams.clock);
     this.#removed = merged.filter((one) => !inputs.some(({ topic }) => topic === one.topic));
     const findMoved = async (topicId: string) => positionIn(topicId, this.#positions, await host.readMoved());
@@ -194,10 +200,10 @@ export class MergeRun {
   async *#batches(): AsyncGenerator<MergedBatch> {
     for (;;) {
       const { count } = this.wakeups;
-      await raceAbort(this.#look(), this.#signal);
+      if (!this.#lookAtOnce()) await raceAbort(this.#look(), this.#signal);
       const wait = yield* this.#mergeAll();
       this.isCutShort = this.#host.isSuspended();
-      if (!this.isCutShort) yield* this.#store(NO_EVENTS);
+      if (!this.isCutShort && this.#hasMoved) yield* this.#store(NO_EVENTS);
       this.#noteWait(wait);
       this.#sleeps += 1;
       await this.wakeups.after(count, wait === null ? this.#restMs() : backoffMs(LOOKS, this.#sleeps), this.#signal);
@@ -212,12 +218,26 @@ export class MergeRun {
 
   #noteWait(cause: string | null): void {
     const { clock } = this.#host.seams;
-    const now = { nowMs: clock.now(), elapsedMs: clock.elapsedMs() };
     this.#isWaiting = cause !== null;
     if (cause === null) this.#watch.onRest();
     this.#host.onWait(cause);
-    this.#overdueCause = cause !== null && this.#watch.take(this.#queues, now) ? cause : null;
+    const isOverdue =
+      cause !== null && this.#watch.take(this.#queues, { nowMs: clock.now(), elapsedMs: clock.elapsedMs() });
+    this.#overdueCause = isOverdue ? cause : null;
     this.#host.onOverdue(this.#overdueCause);
+  }
+
+  /**
+   * A look that sees all inputs at one moment is steps 1 and 3 of a clearance at once. So a live event takes only one look.
+   * @returns false if it has to wait for something
+   */
+  #lookAtOnce(): boolean {
+    if (this.#clearings.size > 0 || !this.#inputs.every((input) => input.lookAtOnce())) return false;
+    let clearance: Clearance | undefined;
+    for (const input of this.#inputs)
+      if (this.#host.isFed(input.name))
+        input.clearance = clearance ??= { ends: endsOf(this.#inputs), beforeMs: Infinity };
+    return true;
   }
 
   /** Step 3 of the clearances whose feeders are done. */
@@ -269,7 +289,7 @@ export class MergeRun {
   #readAhead(bytesFor: (queue: InputQueue) => number | null): void {
     for (const input of this.#inputs) {
       for (const queue of input.queues) {
-        const bytes = bytesFor(queue);
+        const bytes = queue.readTo < queue.end ? bytesFor(queue) : null;
         if (bytes !== null) input.readAhead(queue, bytes);
       }
     }
@@ -278,13 +298,15 @@ export class MergeRun {
   /** Each partition is read ahead by the share that it has had in this batch. */
   *#storeBatch(first: MergeStep<MergeInput>): Generator<MergedBatch> {
     const { pace, seams } = this.#host;
-    const before = new Map(this.#queues.map((queue) => [queue, queue.bytes]));
-    const { events, bytes, reachedMs } = this.#takeBatch(first);
+    const before = new Map<InputQueue, number>();
+    for (const { queues } of this.#inputs) for (const queue of queues) before.set(queue, queue.bytes);
+    const { limit } = pace;
+    const { events, bytes, reachedMs } = this.#takeBatch(first, limit);
     if (events.length === 0) {
       this.reachedMs = reachedMs;
       return;
     }
-    const factor = AHEAD_BATCHES * Math.min(pace.limit.events / events.length, pace.limit.bytes / bytes);
+    const factor = AHEAD_BATCHES * Math.min(limit.events / events.length, limit.bytes / bytes);
     this.#readAhead((queue) => factor * ((before.get(queue) ?? 0) - queue.bytes));
     const fromMs = seams.clock.elapsedMs();
     yield* this.#store(events);
@@ -296,15 +318,22 @@ export class MergeRun {
     return [...this.#inputs.map(({ position }) => position), ...this.#removed];
   }
 
+  /** Whether its position may differ from the stored one. */
+  get #hasMoved(): boolean {
+    const latest = this.#latest;
+    if (latest === null || latest.seen !== this.#host.seenOutputs()) return true;
+    return !this.#inputs.every((input, at) => input.isAt(latest.merged[at] as InputPosition));
+  }
+
   get #queues() {
     return this.#inputs.flatMap(({ queues }) => queues);
   }
 
-  #takeBatch(first: MergeStep<MergeInput>): TakenBatch {
-    const { pace, seams } = this.#host;
+  #takeBatch(first: MergeStep<MergeInput>, limit: BatchSize): TakenBatch {
+    const { seams } = this.#host;
     const before = this.#positions;
     const lags = this.#inputs.length > 1 ? this.#lags : null;
-    const options = { limit: pace.limit, lags, nowMs: seams.clock.now(), isErased: this.#host.erased() };
+    const options = { limit, lags, nowMs: seams.clock.now(), isErased: this.#host.erased() };
     const batch = new TakenBatch(this.#inputs, options, this.reachedMs);
     batch.fill(first);
     if (batch.events.length > 0) this.#beforeBatch = before;
@@ -318,12 +347,14 @@ export class MergeRun {
   /** The position also moves without events, as past the marker of a transaction. */
   *#store(events: MergedBatch['events']): Generator<MergedBatch> {
     const checkpoint: MergePosition = { merged: this.#positions, seen: this.#host.seenOutputs() };
-    const text = JSON.stringify(checkpoint);
-    if (events.length === 0 && text === this.#storedText) return;
+    if (events.length === 0 && JSON.stringify(checkpoint) === JSON.stringify(this.#stored)) {
+      this.#latest = checkpoint;
+      return;
+    }
     this.isStoring = true;
     try {
       yield { events, checkpoint, inputs: this.#inputs };
-      this.#storedText = text;
+      this.#stored = this.#latest = checkpoint;
       this.#beforeBatch = null;
     } finally {
       this.isStoring = false;

@@ -115,7 +115,7 @@ export class Merges {
     { seams, topic, eventsMax, taker }: RunOptions,
   ): AsyncGenerator<MergedBatch> {
     const { name } = config;
-    const { znodes } = this.#host.services;
+    const { znodes, topics } = this.#host.services;
     const moved = { znodes, path: movedInputsPath(config.storedName), seams, signal: request.signal };
     // Its first checkpoint would otherwise forget the feeders of other pools.
     await raceAbort(this.#feeders.askPools(), request.signal);
@@ -126,7 +126,7 @@ export class Merges {
     const waits: MergeWaits = { isWaiting: false, byInput: new Map() };
     const run: MergeRun = new MergeRun(request, {
       group: isMergedStream(config) ? config.storedName : null,
-      topics: this.#host.services.topics,
+      topics,
       seams,
       pace: new MergePace(Math.min(USUAL_EVENTS, topic.batchMax, eventsMax), eventsMax),
       untilFed: (input, wait) => {
@@ -137,6 +137,8 @@ export class Merges {
           waits.byInput.delete(input),
         );
       },
+      isFed: (input) =>
+        this.#feeders.pools === null && upstream.of(input).length === 0 && !topics.get(input)?.isPublishing,
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => upstream.seenOutputs(),
       erased: () => this.#erased && isAmong.bind(null, this.#erased),

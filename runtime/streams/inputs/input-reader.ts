@@ -46,6 +46,8 @@ export class Reading {
   readonly assignments: ReadonlyMap<number, number>;
   /** Called when events are pulled or settled, and there is room. */
   onRoom = (): void => {};
+  /** Called when all its events are settled. */
+  onDrained = (): void => {};
   /** A seek has ended it, so the next one begins at once. */
   isReplaced = false;
   readonly #assignment: number;
@@ -131,7 +133,8 @@ export class Reading {
     this.ledger.settle(spansOf(deliveries.filter((one) => this.isOut(one))));
     while ((this.#batches.peek()?.next ?? Infinity) <= this.ledger.unsettled)
       this.#bytes -= this.#batches.shift()?.bytes ?? 0;
-    if ((wasFull && !this.isFull) || this.ledger.open === 0) this.onRoom();
+    if (wasFull && !this.isFull) this.onRoom();
+    if (this.ledger.open === 0) this.onDrained();
   }
 
   /** @throws FencedError */

@@ -67,7 +67,8 @@ export async function drainCopy(reading: Reading, config: PipelineConfig, servic
   const { ledger } = reading;
   if (copyIn(ledger.read) === undefined) return;
   const until = async (holds: () => boolean): Promise<void> => {
-    while (!holds()) await raceAbort(new Promise<void>((resolve) => (reading.onRoom = resolve)), closing);
+    while (!holds())
+      await raceAbort(new Promise<void>((resolve) => (reading.onRoom = reading.onDrained = resolve)), closing);
   };
   const take = async (deliveries: readonly Delivery[]): Promise<void> => {
     await until(() => !reading.isFull);

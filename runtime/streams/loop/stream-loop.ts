@@ -133,6 +133,12 @@ export class StreamLoop implements Driver {
     return 'taken';
   };
 
+  get awaitsOnlyCommit(): boolean {
+    const { totals, counts } = this.#scheduler;
+    const hasOtherWork = this.runner.calls !== null || this.#sink.parts.path.guard?.isActive === true;
+    return counts.committing > 0 && totals.unfinished === counts.committing && !hasOtherWork;
+  }
+
   get resultsPerCommit(): number {
     return this.runner.batchesPerCommit;
   }

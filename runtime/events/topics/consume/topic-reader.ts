@@ -1,6 +1,6 @@
 /** Reads a topic's partitions without a group, a piece at a time. Its guarantees are in core/hooks/topic-access.ts. */
 
-import type { StoredBatches, TopicBounds } from '../../../../core/hooks/merge-access.ts';
+import type { StoredBatches, TopicBounds, TopicExtent } from '../../../../core/hooks/merge-access.ts';
 import type { TopicReader } from '../../../../core/hooks/topic-access.ts';
 import { lossAdvice } from '../../shared/loss-advice.ts';
 import { decodedBytes, type LoggedEvent, PIECE_BYTES_MAX, readEvents } from '../batches.ts';
@@ -28,8 +28,17 @@ export function topicBounds(topic: TopicLog): TopicBounds {
     if (end === null) throw new Error(`topic ${topic.name} was closed while it was read`);
     return end;
   };
+  const knownExtent = (): TopicExtent | null => {
+    const ends: number[] = [];
+    for (const { knownEnd } of topic.partitions) {
+      if (knownEnd === null) return null;
+      ends.push(knownEnd);
+    }
+    return { topicId: topic.id, ends };
+  };
   return {
-    extent: async () => ({ topicId: topic.id, ends: await Promise.all(topic.partitions.map(endOf)) }),
+    knownExtent,
+    extent: async () => knownExtent() ?? { topicId: topic.id, ends: await Promise.all(topic.partitions.map(endOf)) },
     startOf: (partition) => topic.partition(partition).latestStart(),
     countFrom: async (partition, offset) =>
       (await countEvents(topic.partition(partition), offset, { bytes: COUNTED_BYTES })).events,

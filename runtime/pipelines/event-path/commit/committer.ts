@@ -237,6 +237,11 @@ export class Committer implements Commits, HeldCommits {
     if (saving !== undefined) await raceAbort(saving, signal).catch(() => {});
   }
 
+  /** Whether a transaction is in progress. Its end calls `onChange`. */
+  get isCommitting(): boolean {
+    return this.#busySinceMs !== null;
+  }
+
   /** Starts a transaction if there is work and none is in progress. */
   run(): void {
     if (this.#busySinceMs !== null || !this.#hasWork) return;

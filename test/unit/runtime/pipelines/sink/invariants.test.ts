@@ -201,7 +201,7 @@ for (const [more, claim] of [
 
 t('a position that would pass an unsettled delivery is not given out', () => {
   const tracker = new OffsetTracker({ offset: 0, ahead: [] });
-  plant(Array.prototype, { push: () => 0 });
+  plant<{ push(): number }>(Array.prototype, { push: () => 0 });
   tracker.deliver(0);
   repair();
   assert.match(assert.throws(() => tracker.placeWith(), InvariantViolation).message, 'E15');
