@@ -295,11 +295,11 @@ t('an erase that comes while a batch runs removes what that has cached', async (
   const rowsOf = async (key: string) =>
     (await app.pipelines.keys.held('tables', { key, limit: 100, charsMax: 1e6, searchMax: null })).rows.length;
   assert.equal([erases.length, await rowsOf('b'), (await rowsOf('a')) > 0], [1, 0, true]);
-  assert.equal(await Promise.all(TABLES.map((table) => app.stateOf(`tables/${table}`, 'b'))), [
-    undefined,
-    undefined,
-    undefined,
-  ]);
+  const states = await Promise.all(TABLES.map((table) => app.stateOf(`tables/${table}`, 'b')));
+  assert.equal(
+    states,
+    TABLES.map(() => undefined),
+  );
 });
 
 t.run();
