@@ -46,6 +46,11 @@ interface RecordContent {
 /** What the buffer does not know by itself. */
 export type BatchFacts = Omit<BatchHeader, 'bytes' | 'baseTimeMs' | 'recordCount' | 'codec'>;
 
+/** A batch in its own memory, whose header is still to be written. */
+export interface OpenBatch extends Pick<BatchHeader, 'recordCount' | 'baseTimeMs' | 'maxTimeMs'> {
+  readonly bytes: Buffer;
+}
+
 /** Room for the length of a record; nearly all have between 64 and 8191 bytes. */
 const LENGTH_BYTES = 2;
 const VARINT_BYTES_MAX = 8;
@@ -107,9 +112,11 @@ export class BatchBuffer {
   /** Fills the `reserved` bytes at `place` with the count of those that follow them up to `end`. @returns where these end now */
   putLength(place: number, reserved: number, end: number): number {
     const length = end - place - reserved;
-    if (reserved !== 2 || length < 1 << 6 || length >= 1 << 13) return this.putBefore(place, reserved, end, length);
-    this.#bytes[place] = (length << 1) | 0x80;
-    this.#bytes[place + 1] = length >>> 6;
+    if (reserved === 1 && length < 1 << 6) this.#bytes[place] = length << 1;
+    else if (reserved === 2 && length >= 1 << 6 && length < 1 << 13) {
+      this.#bytes[place] = (length << 1) | 0x80;
+      this.#bytes[place + 1] = length >>> 6;
+    } else return this.putBefore(place, reserved, end, length);
     return end;
   }
 
@@ -148,6 +155,26 @@ export class BatchBuffer {
     return size === text.length ? start + size : this.putLength(at, start - at, start + size);
   }
 
+  /** Like `putText` for a prefix and a whole number. @param prefix  ASCII, and shorter than 48 characters */
+  putNumbered(at: number, prefix: string, number: number): number {
+    let end = at + 2 + prefix.length;
+    for (let bound = 10; bound <= number; bound *= 10) end += 1;
+    const bytes = end > this.#size ? this.reach(end) : this.#bytes;
+    bytes[at] = 2 * (end - at - 1);
+    for (let index = 0; index < prefix.length; index++) bytes[at + 1 + index] = prefix.charCodeAt(index);
+    for (let place = end - 1, rest = number; place > at + prefix.length; place--, rest = Math.floor(rest / 10))
+      bytes[place] = 0x30 + (rest % 10);
+    return end;
+  }
+
+  /** Writes a few bytes without a count. */
+  putRaw(at: number, value: Uint8Array): number {
+    const end = at + value.length;
+    const bytes = end > this.#size ? this.reach(end) : this.#bytes;
+    for (let index = 0; index < value.length; index++) bytes[at + index] = value[index] as number;
+    return end;
+  }
+
   /** Writes a text without a count. */
   putUtf8(at: number, text: string): number {
     return at + encode.call(this.reach(at + text.length * 3), text, at);
@@ -183,28 +210,16 @@ export class BatchBuffer {
    * the next batch.
    */
   finish(facts: Partial<BatchFacts>): Buffer {
-    const batch = Buffer.allocUnsafeSlow(this.end);
-    this.#bytes.copy(batch, BATCH_HEADER_SIZE, BATCH_HEADER_SIZE, this.end);
-    // Field by field: spread, the objects took longer than the records of a small batch.
-    writeBatchHeader(batch, 0, {
-      bytes: batch.length,
-      codec: 'none',
-      recordCount: this.count,
-      baseTimeMs: this.#baseTimeMs,
-      maxTimeMs: this.#maxTimeMs,
-      baseOffset: facts.baseOffset ?? 0,
-      lastOffsetDelta: facts.lastOffsetDelta ?? this.count - 1,
-      leaderEpoch: facts.leaderEpoch ?? -1,
-      isLogAppendTime: facts.isLogAppendTime ?? false,
-      isTransactional: facts.isTransactional ?? false,
-      isControl: facts.isControl ?? false,
-      hasDeleteHorizon: facts.hasDeleteHorizon ?? false,
-      producerId: facts.producerId ?? -1,
-      producerEpoch: facts.producerEpoch ?? -1,
-      baseSequence: facts.baseSequence ?? -1,
-    });
+    const batch = this.take();
     this.reset();
-    return batch;
+    return closeBatch(batch, facts);
+  }
+
+  /** A copy of the records so far. */
+  take(): OpenBatch {
+    const bytes = Buffer.allocUnsafeSlow(this.end);
+    this.#bytes.copy(bytes, BATCH_HEADER_SIZE, BATCH_HEADER_SIZE, this.end);
+    return { bytes, recordCount: this.count, baseTimeMs: this.#baseTimeMs, maxTimeMs: this.#maxTimeMs };
   }
 
   /** Forgets what was written. */
@@ -219,6 +234,32 @@ export class BatchBuffer {
     this.words = wordsOf(bytes);
     this.#size = bytes.length;
   }
+}
+
+/** Writes its header, in place of any earlier one. */
+export function closeBatch(
+  { bytes, recordCount, baseTimeMs, maxTimeMs }: OpenBatch,
+  facts: Partial<BatchFacts>,
+): Buffer {
+  // Field by field: spread, the objects took longer than the records of a small batch.
+  writeBatchHeader(bytes, 0, {
+    bytes: bytes.length,
+    codec: 'none',
+    recordCount,
+    baseTimeMs,
+    maxTimeMs,
+    baseOffset: facts.baseOffset ?? 0,
+    lastOffsetDelta: facts.lastOffsetDelta ?? recordCount - 1,
+    leaderEpoch: facts.leaderEpoch ?? -1,
+    isLogAppendTime: facts.isLogAppendTime ?? false,
+    isTransactional: facts.isTransactional ?? false,
+    isControl: facts.isControl ?? false,
+    hasDeleteHorizon: facts.hasDeleteHorizon ?? false,
+    producerId: facts.producerId ?? -1,
+    producerEpoch: facts.producerEpoch ?? -1,
+    baseSequence: facts.baseSequence ?? -1,
+  });
+  return bytes;
 }
 
 /** Needs room for VARINT_BYTES_MAX. @param value  whole, up to 2^52 either side of 0 */

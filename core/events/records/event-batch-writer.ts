@@ -17,10 +17,21 @@ import { NOT_PLAIN, putJson } from './json-value.ts';
 const USUAL_WITHOUT_TYPE = { contentType: undefined, kind: usualKindOf(undefined) };
 
 export class EventBatchWriter {
-  readonly #buffer = new BatchBuffer();
-  readonly #headers = new HeaderWriter(this.#buffer);
+  readonly #buffer: BatchBuffer;
+  readonly #headers: HeaderWriter;
   /** What data of the last content type usually is. */
   #usual: { readonly contentType: string | undefined; readonly kind: UsualKind } = USUAL_WITHOUT_TYPE;
+
+  /** @param buffer  others may add records to it too */
+  constructor(buffer = new BatchBuffer()) {
+    this.#buffer = buffer;
+    this.#headers = new HeaderWriter(buffer);
+  }
+
+  /** Call it when another writer begins a batch in its buffer. */
+  forgetLast(): void {
+    this.#headers.forget();
+  }
 
   get count(): number {
     return this.#buffer.count;

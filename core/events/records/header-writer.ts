@@ -31,7 +31,7 @@ interface LastAttribute {
 
 const OTHER_ATTRIBUTES = -1;
 /** The count of headers and the length of the name, as zigzag varints, and the name. */
-const SHORT_LEAD = Uint8Array.of(2, 2 * ENTRY_HEADER.length, ...Buffer.from(ENTRY_HEADER));
+export const SHORT_LEAD = Uint8Array.of(2, 2 * ENTRY_HEADER.length, ...Buffer.from(ENTRY_HEADER));
 
 export class HeaderWriter {
   readonly #buffer: BatchBuffer;
@@ -73,12 +73,8 @@ export class HeaderWriter {
 
   /** The one header of a short entry. */
   putShort(at: number, id: string): number {
-    const buffer = this.#buffer;
-    const idAt = at + SHORT_LEAD.length;
     this.#nextRecord = -1;
-    const bytes = buffer.reach(idAt);
-    for (let index = 0; index < SHORT_LEAD.length; index++) bytes[at + index] = SHORT_LEAD[index] as number;
-    return buffer.putText(idAt, id);
+    return this.#buffer.putText(this.#buffer.putRaw(at, SHORT_LEAD), id);
   }
 
   #putLikeLast(begin: number, event: CloudEvent): number {
@@ -122,14 +118,14 @@ export class HeaderWriter {
       const value = event[name];
       if (!isHeader(name, value)) continue;
       const valueAt = buffer.putText(at, ATTRIBUTE_PREFIX + name);
-      const end = buffer.putText(valueAt, textOf(value));
+      const end = buffer.putText(valueAt, String(value));
       attributes.push({ name, nameBytes: valueAt - at, type: typeof value, value, valueBytes: end - valueAt });
       if (typeof value !== 'string') types += ` ${name}=${typeof value}`;
       at = end;
     }
     if (dataType !== null) types += ` data=${dataType}`;
     const traced = TRACE_HEADERS.filter((name) => event[name] !== undefined);
-    for (const name of traced) at = buffer.putText(buffer.putText(at, name), textOf(event[name]));
+    for (const name of traced) at = buffer.putText(buffer.putText(at, name), String(event[name]));
     if (contentType !== undefined) at = buffer.putText(buffer.putText(at, CONTENT_TYPE), contentType);
     if (types !== '') at = buffer.putText(buffer.putText(at, TYPES), types.slice(1));
     const count =
@@ -142,8 +138,4 @@ export class HeaderWriter {
     this.#dataType = dataType;
     return end;
   }
-}
-
-function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : String(value);
 }

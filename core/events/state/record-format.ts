@@ -29,6 +29,7 @@ import {
   withTextIn,
 } from '../envelope/text-data.ts';
 import { outlivesSeeks, type SeeksBack } from '../groups/seeks-back.ts';
+import { type OwnRecords, type RecordIds, typeHeadersOf } from '../records/own-records.ts';
 import type { Rank } from '../tenants/lane.ts';
 import { fullDeliveryOf, isShort, shortDeliveryOf } from './short-delivery.ts';
 
@@ -36,6 +37,7 @@ const WAITING = 'threadkeeper.waiting';
 const KEY = 'threadkeeper.key';
 const NOTE = 'threadkeeper.note';
 const EVENT_TYPES = { waiting: WAITING, key: KEY, note: NOTE } as const;
+const TYPE_HEADERS = { waiting: typeHeadersOf(WAITING), key: typeHeadersOf(KEY), note: typeHeadersOf(NOTE) };
 const TYPES_BY_KEY: Readonly<Record<string, string>> = { 'w/': WAITING, 'k/': KEY, 'n/': NOTE };
 const ZERO = 0x30;
 const NO_STAMP: RecordStamp = { source: '', time: '' };
@@ -266,13 +268,29 @@ export function storeEvent(record: StoreRecord, id: string): EventInit {
   return event;
 }
 
+/** The records of one commit, for their topic. */
+export function topicRecords(records: readonly StoreRecord[], ids: RecordIds, stamp: RecordStamp): OwnRecords {
+  return {
+    count: records.length,
+    writeTo(writer) {
+      writer.begin(ids, stamp);
+      for (const record of records) writer.addText(TYPE_HEADERS[record.type], topicKeyOf(record), dataOf(record));
+    },
+    events: () => records.map((record, at) => completeStoreEvent(record, ids.prefix + (ids.first + at), stamp)),
+  };
+}
+
 /** The same as `completeEvent` makes of `storeEvent`, without a copy or a check. */
-export function completeStoreEvent(record: StoreRecord, id: string, { source, time }: RecordStamp): CloudEvent {
+function completeStoreEvent(record: StoreRecord, id: string, { source, time }: RecordStamp): CloudEvent {
   const type = EVENT_TYPES[record.type];
   const partitionkey = topicKeyOf(record);
-  if (record.text === null) return { specversion: '1.0', id, source, time, type, partitionkey };
-  const data = record.type === 'note' ? `${record.expiresMs}:${record.text}` : record.text;
+  const data = dataOf(record);
+  if (data === null) return { specversion: '1.0', id, source, time, type, partitionkey };
   return { specversion: '1.0', id, source, time, type, partitionkey, datacontenttype: 'text/plain', data };
+}
+
+function dataOf(record: StoreRecord): string | null {
+  return record.type === 'note' && record.text !== null ? `${record.expiresMs}:${record.text}` : record.text;
 }
 
 function topicKeyOf(record: StoreRecord): string {

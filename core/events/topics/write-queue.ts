@@ -16,7 +16,7 @@
  */
 
 import { Fifo } from '../../kit/fifo.ts';
-import type { ProducerStamp } from '../batch-bytes/batch-buffer.ts';
+import type { OpenBatch, ProducerStamp } from '../batch-bytes/batch-buffer.ts';
 
 /** Events for one partition; `bytes` is an estimate. */
 export interface QueueItem {
@@ -24,6 +24,8 @@ export interface QueueItem {
   readonly count: number;
   /** If null, the queue assigns its sequence and may merge it with other items. */
   readonly stamp: ProducerStamp | null;
+  /** Set if its events are a batch already, which no other item can join. */
+  readonly encoded?: OpenBatch;
 }
 
 export interface WriteBatch<Item> {
@@ -176,12 +178,12 @@ export class WriteQueue<Item extends QueueItem> {
   #takeItems(first: Item): readonly Item[] {
     this.#waiting.shift();
     const items = [first];
-    if (first.stamp !== null) return items;
+    if (first.stamp !== null || first.encoded !== undefined) return items;
     let { bytes, count } = first;
     for (let next = this.#waiting.peek(); next?.stamp === null; next = this.#waiting.peek()) {
       bytes += next.bytes;
       count += next.count;
-      if (bytes > this.#limits.batchBytes || count > this.#limits.batchItems) break;
+      if (bytes > this.#limits.batchBytes || count > this.#limits.batchItems || next.encoded !== undefined) break;
       items.push(next);
       this.#waiting.shift();
     }

@@ -7,6 +7,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { closeBatch, type OpenBatch } from '../../../core/events/batch-bytes/batch-buffer.ts';
 import { stampAppendTime, stampPlace } from '../../../core/events/batch-bytes/batch-header.ts';
 import { NO_SPACE_RULES, type SpaceRules } from '../../../core/events/disk/disk-level.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
@@ -16,6 +17,7 @@ import { copyEvents } from '../../../core/events/records/event-copy.ts';
 import { type Loss, Losses } from '../../../core/events/records/loss.ts';
 import { OffsetJumps } from '../../../core/events/records/offset-jumps.ts';
 import { OffsetRanges } from '../../../core/events/records/offset-ranges.ts';
+import type { OwnRecords } from '../../../core/events/records/own-records.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/events/topics/write-queue.ts';
@@ -26,7 +28,7 @@ import type { ExtentReport, VisibleExtent } from '../broker/extent-news.ts';
 import type { OpenTransaction } from '../broker/link-frames.ts';
 import { ignoreGone, OwnerError, OwnerGoneError, ownerError } from '../shared/owner-errors.ts';
 import type { ErasedRecords } from '../storage/partition/erase-pass.ts';
-import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
+import { encodeEvents, encodeOwnRecords, endOfBatches, type ReadBatches } from './batches.ts';
 import type { Marker, OwnerLink, ProduceAnswer } from './owners/owner-link.ts';
 
 /** Offsets from `first` (inclusive) to `next` (exclusive). */
@@ -37,6 +39,7 @@ export interface LogRange {
 
 /** Events of a producer for this partition. Exactly one of `resolve` and `reject` is called, once. */
 export interface ProduceItem extends QueueItem {
+  /** Empty if they are `encoded`. */
   readonly events: readonly CloudEvent[];
   /** The original append time of each copied event. Only for an item with a stamp. Default: now. */
   readonly timesMs?: readonly number[] | undefined;
@@ -269,6 +272,11 @@ export class Partition {
     const { first, next } = this.#plain;
     // While a batch is in flight, the owner's news of it may come before its answer.
     return from < this.highWater && (from < first || (this.highWater > next && this.#queue.isAtRest));
+  }
+
+  /** For an item of `enqueue`. Null if they cannot be one batch. */
+  encode(lists: readonly OwnRecords[]): OpenBatch | null {
+    return encodeOwnRecords(lists, this.#options.nowMs());
   }
 
   enqueue(item: ProduceItem): void {
@@ -577,31 +585,32 @@ export class Partition {
   /** Never rejects. */
   async #write(opening: OwnerHandle, batch: WriteBatch<ProduceItem>, before: Promise<void>): Promise<void> {
     try {
+      const { encoded, timesMs } = batch.items[0] ?? {};
+      const { stamp } = batch;
       const events = eventsOf(batch);
-      const bytes = this.#encode(batch, events);
+      const count = encoded?.recordCount ?? events.length;
+      const bytes = encoded
+        ? closeBatch(encoded, stamp)
+        : encodeEvents(events, { stamp, nowMs: this.#options.nowMs(), timesMs });
       // Now, because producers may change their objects before the answer comes.
-      const copies = !batch.stamp.isTransactional && this.#areCopiesWanted(events.length) ? copyEvents(events) : null;
+      const copies = !encoded && !stamp.isTransactional && this.#areCopiesWanted(count) ? copyEvents(events) : null;
       const answer = await opening.link.append(this.topic, this.index, bytes);
       // An answer for few partitions can overtake one for many. But what readers see grows batch by batch.
       await before;
       // Followers read these bytes instead of the owner's.
       if (answer.logAppendTimeMs >= 0) stampAppendTime(bytes, 0, answer.logAppendTimeMs);
       if (answer.errorCode !== KafkaErrorCode.none) this.#onRefused(opening, batch, answer);
-      else this.#onWritten(opening, batch, new WrittenBatch(bytes, answer.baseOffset, events.length, copies));
+      else this.#onWritten(opening, batch, new WrittenBatch(bytes, answer.baseOffset, count, copies));
     } catch (error) {
       // Without an owner it waits for the next one.
       if (!(error instanceof OwnerGoneError)) this.#tellRefused(batch, error);
     }
-    this.#pumpSoon();
+    if (!this.#queue.isEmpty) this.#pumpSoon();
   }
 
   #areCopiesWanted(count: number): boolean {
     for (const wantsCopies of this.#followers.values()) if (wantsCopies(count)) return true;
     return false;
-  }
-
-  #encode({ items, stamp }: WriteBatch<ProduceItem>, events: readonly CloudEvent[]): Buffer {
-    return encodeEvents(events, { stamp, nowMs: this.#options.nowMs(), timesMs: items[0]?.timesMs });
   }
 
   #onWritten(opening: OwnerHandle, batch: WriteBatch<ProduceItem>, written: CommittedBatch): void {

@@ -13,6 +13,7 @@
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
 import { ForgottenIds } from '../../../core/events/notices/forgotten-ids.ts';
+import type { OwnRecords } from '../../../core/events/records/own-records.ts';
 import { identityOf } from '../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, OnDuplicates, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
@@ -258,15 +259,25 @@ export class TopicLog implements Propagator {
   }
 
   /** @internal See `AppendingPropagator`. Like `prepare`, it finishes work, so it waits for no space. */
-  append(events: readonly CloudEvent[]): Promise<void> | null {
+  append(lists: readonly OwnRecords[]): Promise<void> | null {
     if (this.partitions.length > 1 || this.#looksForRepetitions || this.#paused !== null) return null;
-    const bytes = events.reduce((sum, event) => sum + eventBytes(event), 0);
-    if (bytes > SHARE_BYTES) return null;
+    const partition = this.partition(0);
+    const encoded = partition.encode(lists);
+    if (encoded === null || encoded.bytes.length > SHARE_BYTES) return null;
+    const [bytes, count] = [encoded.bytes.length, encoded.recordCount];
     this.#options.budget.claim(bytes);
     this.#writes += 1;
-    return this.#publishShares([{ partition: this.partition(0), events, bytes }]).then((refused) => {
-      this.#endWrite(bytes);
-      for (const failure of refused.values()) throw failure;
+    return new Promise((resolve, reject) => {
+      const onWritten = (): void => {
+        this.#published += count;
+        this.#endWrite(bytes);
+        resolve();
+      };
+      const onRefused = (error: Error): void => {
+        this.#endWrite(bytes);
+        reject(error);
+      };
+      partition.enqueue({ events: [], encoded, bytes, count, stamp: null, resolve: onWritten, reject: onRefused });
     });
   }
 

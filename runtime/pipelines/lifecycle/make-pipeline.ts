@@ -66,6 +66,8 @@ export interface PipelineServices extends KeyServices, RequestServices, StreamSe
   /** For generators, with `backup.acknowledge`. */
   readonly untilBackedUp?: StepContext['untilBackedUp'];
   readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
+  /** Whether a test records all that is published. */
+  readonly isRecorded: boolean;
   readonly memory: MemoryWatch;
   /** Null with a virtual clock. */
   readonly blocks: BlockWatch | null;

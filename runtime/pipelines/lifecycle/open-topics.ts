@@ -178,6 +178,7 @@ async function openTopic(needed: CheckedTopic, services: PipelineServices, surve
   return new Topic(name, made, {
     erased: keepsErased ? new ErasedEvents({ topic: name, propagator: made, znodes, seams }) : null,
     onPublished: (events) => services.onPublished(name, events),
+    showsOwn: services.isRecorded,
     warn: (text) => services.seams.log.warn(text),
     health: () => health,
   });

@@ -197,6 +197,7 @@ export class RunningPipelines {
         hint(topic, events);
         options.onPublished?.(topic, events);
       },
+      isRecorded: options.onPublished !== undefined,
       topics,
       redriveRequests,
       otherPools,

@@ -72,7 +72,7 @@ async function commit(parts: GrowthParts, all: readonly PartitionState[], assign
   for (const { failure } of all) if (failure !== null) throw failure;
   const changes = states.changesOf(all);
   const stamp = { source: `/pipelines/${config.storedName}`, time: new Date(services.seams.clock.now()).toISOString() };
-  const events = changes.log?.recordsOf([changes]).build(stamp) ?? [];
+  const events = changes.log?.recordsOf([changes]).build(stamp).events() ?? [];
   const publishes = events.length === 0 ? [] : [{ topic: services.topics.named(store.topic.name), events }];
   const isCurrent = (): boolean => subscription.assignments().get(0) === assignment;
   const staged = states.stage(all, changes);

@@ -24,7 +24,7 @@ import { type Seams, systemTimer } from '../../events/shared/seams.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { BatchChanges } from '../../pipelines/base/handler/outcome.ts';
 import type { PipelineStore } from '../../pipelines/base/state/pipeline-store.ts';
-import type { OwnRecords } from '../../pipelines/base/topics/topics.ts';
+import type { OwnWrite } from '../../pipelines/base/topics/topics.ts';
 import type { LoadedCopy, TablesOptions } from './partition-copy.ts';
 import { type RewritePage, Rewrites } from './table-rewrites.ts';
 
@@ -41,9 +41,9 @@ export interface LoggedChanges extends BatchChanges {
 
 /** What a transaction writes for one partition. */
 interface Written {
-  records: number;
+  readonly records: number;
   /** The number of the last one. */
-  last: number;
+  readonly last: number;
 }
 
 type LogEnd = Pick<StorePosition, 'anchor' | 'next'>;
@@ -89,27 +89,22 @@ export class Checkpoints {
   }
 
   /** For the batches of one transaction. If that is refused and halved, each half asks again. */
-  recordsOf(batches: readonly BatchChanges[]): OwnRecords {
-    const joined = new JoinedChanges();
+  recordsOf(batches: readonly BatchChanges[], joined = joinedOf(batches)): OwnWrite {
+    const { store, tables } = this.#options;
+    const ids = { prefix: this.#idPrefix, first: this.#numbers.given + 1 };
     const byPartition = new Map<number, Written>();
     for (const batch of batches) {
-      if (this.#options.tables.guardsValues) refuseChangedValues(batch.tables);
-      joined.add(batch.tables);
+      if (tables.guardsValues) refuseChangedValues(batch.tables);
       this.#written.set(batch, byPartition);
     }
-    const nextId = (partition: number): string => {
-      const last = ++this.#numbers.given;
-      const written = byPartition.get(partition);
-      if (written === undefined) byPartition.set(partition, { records: 1, last });
-      else {
-        written.records += 1;
-        written.last = last;
-      }
-      return this.#idPrefix + last;
-    };
-    const { store, tables } = this.#options;
+    for (const [partition, size] of joined.sizes()) {
+      if (size === 0) continue;
+      this.#numbers.given += size;
+      const records = size + (byPartition.get(partition)?.records ?? 0);
+      byPartition.set(partition, { records, last: this.#numbers.given });
+    }
     // Only a stream has raised the format, so only its entries may be short.
-    return { topic: store.topic.name, build: (stamp) => joined.records(tables.hasParts ? null : stamp, nextId) };
+    return { topic: store.topic.name, build: (stamp) => joined.records(tables.hasParts ? null : stamp, ids) };
   }
 
   /** A batch is on its way to its commit. @returns what to call once it is committed or refused */
@@ -258,6 +253,12 @@ export class Checkpoints {
   #numberOf(id: string): number {
     return id.startsWith(this.#idPrefix) ? Number(id.slice(this.#idPrefix.length)) : 0;
   }
+}
+
+function joinedOf(batches: readonly BatchChanges[]): JoinedChanges {
+  const joined = new JoinedChanges();
+  for (const { tables } of batches) joined.add(tables);
+  return joined;
 }
 
 function tablesOf({ state: { partition }, entries }: RewritePage): readonly ChangedTable[] {

@@ -124,7 +124,7 @@ t(
     const sorted = countCalls([SortedKeys.prototype, 'add'], [SortedKeys.prototype, 'delete']);
     const results = countResults();
     let records = 0;
-    spyOn(JoinedChanges.prototype, 'records', (built) => (records += (built as unknown[]).length));
+    spyOn(JoinedChanges.prototype, 'records', (built) => (records += (built as { count: number }).count));
     await topology.resume('site');
     await topology.catchUp('site');
     const [perHit, seen] = [

@@ -9,6 +9,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { eventRecords, type OwnRecords } from '../../../../core/events/records/own-records.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
@@ -23,12 +24,14 @@ interface PreparingTopic {
   readonly batchMax: number;
   prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart>;
   readonly canAppend?: boolean;
-  append?(events: readonly CloudEvent[]): Promise<void> | null;
+  append?(lists: readonly OwnRecords[]): Promise<void> | null;
 }
 
 export interface TopicEvents {
   readonly topic: PreparingTopic;
   readonly events: readonly CloudEvent[];
+  /** The same, in a form that a batch takes without the events. */
+  readonly records?: OwnRecords;
 }
 
 /** What a transaction publishes and settles. */
@@ -96,14 +99,16 @@ export function isState({ topic }: TopicEvents, subscription: CompleteSubscripti
  */
 export async function commitBatch({ writes, subscription, signal }: PartRequest): Promise<boolean> {
   const { publishes, settles, guards = [], isCurrent } = writes;
-  const [state] = byTopic(publishes);
+  const state = publishes[0]?.topic;
   if (state === undefined || subscription?.positions == null) return false;
   rejectDuplicates(settles);
   const held = await subscription.positions.hold(settles, guards);
   try {
     signal.throwIfAborted();
     if (isCurrent?.() === false) throw new FencedError('a partition has moved');
-    const committing = held.commitBy(() => state.topic.append?.(withNotes(state, held)) ?? null);
+    const lists = publishes.map((one) => one.records ?? eventRecords(one.events));
+    // The notes come first, as in `withNotes`.
+    const committing = held.commitBy(() => state.append?.([eventRecords(held.notes()), ...lists]) ?? null);
     if (committing !== null) await raceAbort(committing, signal);
     return committing !== null;
   } finally {

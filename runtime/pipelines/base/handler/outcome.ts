@@ -2,14 +2,14 @@
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { EventTooLargeError } from '../../../../core/events/envelope/event-size.ts';
-import type { ChangedTable } from '../../../../core/events/operators/joined-changes.ts';
+import type { ChangedTable, JoinedChanges } from '../../../../core/events/operators/joined-changes.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { PlacedDiscard } from '../../../../core/hooks/operator-host.ts';
-import type { OwnRecords } from '../topics/topics.ts';
+import type { OwnWrite } from '../topics/topics.ts';
 
 export type Outcome =
   /** These succeeded without effects. Settling costs more than most handlers, so they are reported together. */
@@ -67,7 +67,7 @@ export interface BatchChanges {
   /** Only those with changes. */
   readonly tables: readonly ChangedTable[];
   /** Null without a change log. It turns the batches of one transaction into records. */
-  readonly log: { recordsOf(batches: readonly BatchChanges[]): OwnRecords } | null;
+  readonly log: { recordsOf(batches: readonly BatchChanges[], joined?: JoinedChanges): OwnWrite } | null;
 }
 
 /** Several events share a failure when their batch threw or their thread died. */

@@ -13,9 +13,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { hasOldBacklog, OLD_BACKLOG, STORE_FORMAT } from '../../../../core/compat/old-records.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { OwnRecords } from '../../../../core/events/records/own-records.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
 import type { StandingRule } from '../../../../core/events/state/phase-index.ts';
-import { completeStoreEvent, readStoreEvent, type StoreRecord } from '../../../../core/events/state/record-format.ts';
+import { readStoreEvent, type StoreRecord, topicRecords } from '../../../../core/events/state/record-format.ts';
 import { checkKeyStore } from '../../../../core/events/state/store-invariants.ts';
 import {
   anchorOf,
@@ -49,7 +50,7 @@ import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { Recounts, reportToTests, runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
-import type { Topics } from '../topics/topics.ts';
+import { OwnEvents, type Topics } from '../topics/topics.ts';
 import { ClockGap } from './clock-gap.ts';
 import type { StateTopic } from './state-topic.ts';
 
@@ -263,9 +264,10 @@ export class StateMirror {
     // The save reports its own failure.
     if (this.#lastRound !== null && wanted.length > FLUSH.keys) await this.#lastRound.catch(() => {});
     const records = await this.whenReady(() => this.read(asStored));
-    const events = topic === undefined ? [] : this.#eventsOf(records);
-    const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
-      this.#move({ unreadId: events.at(-1)?.id ?? null });
+    const publishes = topic === undefined ? [] : [new OwnEvents(topic, this.#numbered(records))];
+    const unreadId = topic === undefined || records.length === 0 ? null : this.#idPrefix + this.#idCount;
+    const commit = write(publishes).then(() => {
+      this.#move({ unreadId });
       onWritten?.();
       this.apply(records);
     });
@@ -645,11 +647,10 @@ export class StateMirror {
     );
   }
 
-  #eventsOf(records: readonly StoreRecord[]): CloudEvent[] {
-    const stamp = this.#options.topics.stampOf(this.#options.pipeline);
-    const events: CloudEvent[] = [];
-    for (const record of records) events.push(completeStoreEvent(record, this.#idPrefix + ++this.#idCount, stamp));
-    return events;
+  #numbered(records: readonly StoreRecord[]): OwnRecords {
+    const ids = { prefix: this.#idPrefix, first: this.#idCount + 1 };
+    this.#idCount += records.length;
+    return topicRecords(records, ids, this.#options.topics.stampOf(this.#options.pipeline));
   }
 
   #recordsOf(counts: RecordCounts): KeyStore {

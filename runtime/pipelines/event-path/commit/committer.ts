@@ -47,7 +47,7 @@ import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import { type LostEvent, logRepeat, type TopicEvent } from '../../base/topics/emitted-publish.ts';
 import { Patience, type ResultPatience } from '../../base/topics/patience.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
-import { type DurableEvents, NO_EMISSION, type OwnRecords, type Topics } from '../../base/topics/topics.ts';
+import { type DurableEvents, NO_EMISSION, type OwnWrite, type Topics } from '../../base/topics/topics.ts';
 import { type DeadLetters, NoLettersTopicError } from '../dead-letters/dead-letters.ts';
 import type { Intake } from '../intake/intake.ts';
 import {
@@ -76,7 +76,7 @@ const GROUP_ZNODES_MAX = 500;
 const GROUP_COMMITS = { min: 32, max: 4096 };
 /** The store's indexes gather changes, so the first transactions after a save look far cheaper than those that follow. */
 const GROUP_CAUTION = { first: 128, growth: 1.25 };
-/** So many records of operators take a turn to build, and another to encode. The host gets in before each (E374). */
+/** So many records of operators take a turn to join, and another to encode. The host gets in before each (E374). */
 const LARGE_RECORDS = 1000;
 
 export interface Replies {
@@ -156,6 +156,8 @@ export class Committer implements Commits, HeldCommits {
   /** How many times each commit was rejected and tried again. */
   readonly #refusals = new WeakMap<Commit, number>();
   readonly #checksOrder = runsExpensiveChecks();
+  /** What the batches of the last group change together, if `#takeGroup` has had to find that out. */
+  #joined: { readonly group: readonly Commit[]; readonly changes: JoinedChanges } | null = null;
   /** What the current transaction publishes. */
   #publishes: readonly TopicEvents[] = [];
   /** The topic without `prepare` that the current transaction waits for. */
@@ -296,7 +298,7 @@ export class Committer implements Commits, HeldCommits {
       const tables = batchOf(next)?.changes?.tables;
       if (tables !== undefined) {
         joined ??= new JoinedChanges();
-        records += joined.add(tables);
+        records += joined.growthBy(tables);
       }
       let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, records);
       if (result.events !== undefined) for (const { topic } of result.events) isFitting &&= fits(topic, 1);
@@ -304,11 +306,13 @@ export class Committer implements Commits, HeldCommits {
       if (result.replies !== undefined) isFitting &&= fits(replies.topic, result.replies.length);
       if (!isFitting && group.length > 0) break;
       group.push(next);
+      if (tables !== undefined) joined?.add(tables);
       this.#queue.shift();
       if (!isFitting || group.length === GROUP_COMMITS.max) break;
       // Commits of one key stay together, because the last one often replaces the records of the others.
       if (group.length >= this.#groupSize.max && this.#queue.peek()?.events[0]?.queue !== next.events[0]?.queue) break;
     }
+    this.#joined = joined === undefined ? null : { group, changes: joined };
     return group;
   }
 
@@ -390,7 +394,8 @@ export class Committer implements Commits, HeldCommits {
       append(deadLetters, lettersOf(commit));
     }
     const from = intake.subscription.isTransactional ? null : intake.topic;
-    const changes = changeRecordsOf(group);
+    const changes = changeRecordsOf(group, this.#joined?.group === group ? this.#joined.changes : undefined);
+    this.#joined = null;
     const isEmpty = emitted.length === 0 && changes === undefined;
     const isLarge = recordsOfOperatorsIn(group) >= LARGE_RECORDS;
     if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
@@ -693,7 +698,7 @@ function addOffsets(commit: Commit, { settles, guards }: Draft): void {
 }
 
 /** What the group's batches write to the change log of their operators. */
-function changeRecordsOf(group: readonly Commit[]): OwnRecords | undefined {
+function changeRecordsOf(group: readonly Commit[], joined?: JoinedChanges): OwnWrite | undefined {
   let batches: BatchChanges[] | undefined;
   for (const commit of group) {
     const changes = batchOf(commit)?.changes;
@@ -701,7 +706,7 @@ function changeRecordsOf(group: readonly Commit[]): OwnRecords | undefined {
     batches ??= [];
     batches.push(changes);
   }
-  return batches?.[0]?.log?.recordsOf(batches);
+  return batches?.[0]?.log?.recordsOf(batches, joined);
 }
 
 function append<Item>(list: Item[], more: readonly Item[] | undefined): void {

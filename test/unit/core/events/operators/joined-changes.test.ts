@@ -9,14 +9,15 @@ import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/operators/joined-changes');
 const STAMP = { source: '/pipelines/p', time: '2027-01-01T00:00:00.000Z' };
+const IDS = { prefix: 'x', first: 7 };
 
 t('a record is the state event of its change, attribute by attribute', () => {
   for (const value of [{ a: 1 }, null, undefined]) {
     const change = { partition: 3, operator: 'a "b"#2', key: '\0"é\ud800', value };
     const joined = new JoinedChanges();
     joined.add([{ ...change, changes: [change] }]);
-    const expected = completeEvent(stateEvent(change), { ...STAMP, id: 'x' });
-    assert.is(JSON.stringify(joined.records(STAMP, () => 'x')), JSON.stringify([expected]));
+    const expected = completeEvent(stateEvent(change), { ...STAMP, id: 'x7' });
+    assert.is(JSON.stringify(joined.records(STAMP, IDS).events()), JSON.stringify([expected]));
   }
 });
 
@@ -32,11 +33,18 @@ t('a commit writes each entry at most once, deletes only what the log has, and l
       for (let call = 0; call < 12; call += 1) {
         table.put(prng.pick([...'abcd']), prng.chance(0.5) ? undefined : call);
         if (call < 11 && prng.chance(0.5)) continue;
-        counted += joined.add(state.changedTables());
+        counted += joined.growthBy(state.changedTables());
+        joined.add(state.changedTables());
         state.seal();
       }
-      const changes = joined.records(STAMP, () => 'x').flatMap((record) => readStateEvent(record) ?? []);
-      assert.equal([changes.length, new Set(changes.map(({ key }) => key)).size], [counted, counted]);
+      const changes = joined
+        .records(STAMP, IDS)
+        .events()
+        .flatMap((record) => readStateEvent(record) ?? []);
+      assert.equal(
+        [changes.length, new Set(changes.map(({ key }) => key)).size, joined.size],
+        [counted, counted, counted],
+      );
       for (const { key, value } of changes) {
         if (value === undefined) assert.ok(log.delete(key), `seed ${seed}`);
         else log.set(key, value);

@@ -140,7 +140,8 @@ class Play {
       this.#model = before;
     }
     const changes = this.#states.changesOf(states);
-    const events = changes.log?.recordsOf([changes]).build({ source: '/test', time: '2027-01-01T00:00:00Z' }) ?? [];
+    const events =
+      changes.log?.recordsOf([changes]).build({ source: '/test', time: '2027-01-01T00:00:00Z' }).events() ?? [];
     this.#staged.push({ tables: this.#states.stage(states, changes), events });
   }
 
