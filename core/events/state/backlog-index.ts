@@ -105,15 +105,19 @@ export class BacklogIndex {
   /** Replaces the records that change or remove its events with one for each of their packs. */
   toCommit(wanted: readonly StoreRecord[], mayHave: (place: Place) => boolean): StoreRecord[] {
     const packs = new Map<string, Pack & { readonly ended: number[] }>();
-    const others = wanted.filter((record) => {
+    const others: StoreRecord[] = [];
+    for (const record of wanted) {
       const stored = record.type === 'waiting' && mayHave(record) ? this.#packOf(record) : null;
-      if (record.type !== 'waiting' || stored === null) return true;
+      if (record.type !== 'waiting' || stored === null) {
+        others.push(record);
+        continue;
+      }
       const pack = packs.get(nameOf(stored)) ?? { ...stored, ended: [] };
       packs.set(nameOf(pack), pack);
       pack.lines[record.id - pack.id] = record.text ?? '';
       if (record.text === null) pack.ended.push(record.id);
-      return false;
-    });
+    }
+    if (packs.size === 0) return others;
     const changed = Array.from(packs.values(), ({ partition, id, lines, ended }): StoreRecord => {
       return { type: 'waiting', partition, id, text: lines.some(Boolean) ? lines.join('\n') : null, ended };
     });

@@ -116,6 +116,11 @@ export function dueMsOf(text: string | null): number | null {
   return text === null || text[1] === 'n' ? null : Number(text.slice(1, text.indexOf(',')));
 }
 
+/** True only for a record without timers and labels. It may be false for one whose state is no object. */
+export function isStateAlone(text: string): boolean {
+  return text.endsWith('}]');
+}
+
 /** The JSON of the record's labels; empty if it has none. */
 export function labelsTextOf(text: string | null): string {
   if (text === null) return '';

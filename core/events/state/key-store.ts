@@ -33,9 +33,9 @@ import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, type StoredTask, taskIn } from '../tasks/task-record.ts';
 import { STAMPS_PER_MS } from '../tenants/lane.ts';
 import { BacklogIndex } from './backlog-index.ts';
-import { KeptRows, type StoredKey } from './kept-rows.ts';
+import { type KeptRow, KeptRows, keyValueOf, noteValueOf, type StoredKey } from './kept-rows.ts';
 import { placeOfKey } from './kept-values.ts';
-import { dueMsOf, keyRecordText, labelsTextOf, parseKeyRecord } from './key-record.ts';
+import { dueMsOf, isStateAlone, keyRecordText, labelsTextOf, parseKeyRecord } from './key-record.ts';
 import { addNoteRecords, isLarge, pieceNamesOf } from './large-notes.ts';
 import { lineCountOf } from './packs.ts';
 import { PhaseIndex, type StandingRule } from './phase-index.ts';
@@ -119,12 +119,12 @@ export class KeyStore {
   readonly tasks: TaskIndex;
   readonly phases: PhaseIndex;
   readonly backlog: BacklogIndex;
+  readonly rows: KeptRows;
   readonly counts: RecordCounts;
   /** Called for each entry that is put into an index by time, or stays there. */
   onDue: (kind: DueKind, partition: number, at: string, dueMs: number) => void = () => {};
   readonly #store: OrderedStore;
   readonly #noteCounts: StoredCounts;
-  readonly #rows = new KeptRows();
   /** By the first character of their names: whether it may have such notes. */
   readonly #noteKinds = new Map<string, boolean>();
   /** A stored task is read for its start, for its end and for its removal. So the latest stay parsed, by ref. */
@@ -134,6 +134,7 @@ export class KeyStore {
 
   constructor(store: OrderedStore, counts: RecordCounts = noRecords(), standingOf?: StandingRule) {
     this.#store = store;
+    this.rows = new KeptRows(store);
     this.#noteCounts = new StoredCounts(store, 'E');
     this.labels = new LabelIndex(store);
     this.tasks = new TaskIndex(store, (partition) => this.#countsOf(partition));
@@ -147,9 +148,9 @@ export class KeyStore {
     this.counts = counts;
   }
 
-  /** Gives the store what the indexes have gathered in memory. Call it before each save. @param keys  for each index. Default: all */
+  /** Gives the store what the rows and the indexes have gathered in memory. Call it before each save. @param keys  for each index. Default: all */
   flush(keys = Infinity): void {
-    this.#rows.clear();
+    this.rows.flush(keys);
     this.#noteCounts.flush(keys);
     this.labels.flush(keys);
     this.phases.flush(keys);
@@ -167,13 +168,15 @@ export class KeyStore {
 
   /** Like `key`, for one that `keep` is about to write. It stays at hand for later commits and reads. */
   keptKey(key: string): StoredKey | null {
-    if (this.#rows.get(key) === undefined) this.#rows.add(key, this.#home(key));
-    return this.key(key);
+    const row = this.rows.byKey.get(key);
+    const home = row === undefined ? this.#home(key) : row.record;
+    if (row === undefined) this.rows.add(key, home);
+    return this.counts.splits === 0 ? home : this.key(key);
   }
 
   /** The generation of the key's entries that counts (stored-entries.ts). Null while it has no entry. */
   generationOf(key: string): number | null {
-    const row = this.#rows.get(key);
+    const row = this.rows.byKey.get(key);
     if (row?.history !== undefined) return row.history.generation;
     const { from, before } = keyNoteRange('e', key);
     const [name] = this.noteNames({ from, before, limit: 1, reverse: row !== undefined });
@@ -225,7 +228,7 @@ export class KeyStore {
   }
 
   #replacedBy(note: NoteChange): Note | null {
-    const known = this.#rows.replacedBy(note);
+    const known = this.rows.replacedBy(note);
     return known === undefined ? this.noteHead(note.name) : known;
   }
 
@@ -344,6 +347,8 @@ export class KeyStore {
 
   /** Like `note`, but does not read the text of a large one. */
   noteHead(name: string): Note | null {
+    const unsaved = this.rows.unsavedEntries.size === 0 ? undefined : this.rows.unsavedEntries.get(name);
+    if (unsaved !== undefined) return { partition: unsaved.partition, name, text: unsaved.text, expiresMs: NEVER };
     const value = this.#mayHaveKindOf(name) ? this.#store.get(`n${name}`) : null;
     if (value === null) return null;
     const first = value.indexOf(' ');
@@ -431,7 +436,10 @@ export class KeyStore {
     else this.#applyNote(record);
   }
 
-  #applyKey({ key, partition, text }: Extract<StoreRecord, { type: 'key' }>): void {
+  #applyKey(record: Extract<StoreRecord, { type: 'key' }>): void {
+    const { key, partition, text } = record;
+    const row = this.rows.byKey.get(key);
+    if (row !== undefined && this.#replaceInRow(row, record)) return;
     const home = this.#home(key);
     if (this.counts.splits > 0) this.#setOlder({ key, partition }, null);
     if (home !== null && home.partition !== partition) {
@@ -453,9 +461,18 @@ export class KeyStore {
       if (next !== null) this.#count(next, 1, keyBytes(key, next.text), Number(after !== null));
     }
     this.#relabel(key, home, next);
-    if (home !== null || next !== null) this.#store.set(`k${key}`, next && `${next.partition} ${next.text}`);
-    const row = this.#rows.get(key);
-    if (row !== undefined) row.record = next;
+    if (home !== null || next !== null) this.#store.set(`k${key}`, next && keyValueOf(next));
+    if (row !== undefined) this.rows.onRecord(row, next);
+  }
+
+  /** @returns false, and does nothing, unless the record changes only the state of its key. Timers and labels are in indexes */
+  #replaceInRow(row: KeptRow, { key, partition, text }: Extract<StoreRecord, { type: 'key' }>): boolean {
+    const home = row.record;
+    if (text === null || home?.partition !== partition || this.counts.splits > 0) return false;
+    if (!this.rows.waitsForSaves || !isStateAlone(home.text) || !isStateAlone(text)) return false;
+    if (text.length !== home.text.length) this.#count(home, 0, text.length - home.text.length, 0);
+    this.rows.replaceRecord(row, { key, partition, text });
+    return true;
   }
 
   /** A timer whose firing waits in the backlog is not listed, or it would come due again and again. */
@@ -526,9 +543,10 @@ export class KeyStore {
 
   #applyNote(note: NoteChange): void {
     const { partition, name, text, expiresMs } = note;
-    const value = text === null ? null : `${partition} ${expiresMs} ${text}`;
+    const known = this.rows.replacedBy(note);
+    if (known && this.#replaceInHistory(known, note)) return;
+    const value = noteValueOf(note);
     if (value !== null) this.#noteKinds.set(name.charAt(0), true);
-    const known = this.#rows.replacedBy(note);
     if (value === null || known || !this.#store.add(`n${name}`, value)) {
       const before = known ?? this.noteHead(name);
       if (value === null && before?.partition !== partition) return;
@@ -538,12 +556,22 @@ export class KeyStore {
       this.#readTasks.delete(name);
     }
     this.#countsOf(partition);
-    if (name.startsWith('e/')) this.#rows.onEntry(note.ofKey ?? keyInNoteName(name) ?? '', note);
-    if (name.startsWith('x/')) this.#rows.clear();
+    if (name.startsWith('e/')) this.rows.onEntry(note.ofKey ?? keyInNoteName(name) ?? '', note);
+    if (name.startsWith('x/')) this.rows.forgetHistory(keyInNoteName(name) ?? '');
     if (name.startsWith('d/')) this.#store.set(`d${keyInNoteName(name)}`, text === null ? null : '');
     if (text === null) return;
     if (expiresMs === NEVER) this.#countLasting(note, 1);
     else this.#addExpiry(partition, expiresMs, name);
+  }
+
+  /** Like `#replaceInRow`, for the newest entry of a kept row. */
+  #replaceInHistory(before: Note, note: NoteChange): boolean {
+    const { partition, text, ofKey = '' } = note;
+    if (text === null || partition !== before.partition || !this.rows.waitsForSaves) return false;
+    if (note.expiresMs !== NEVER || before.expiresMs !== NEVER) return false;
+    this.#countsOf(partition).bytes += text.length - before.text.length;
+    this.rows.replaceEntry(ofKey, note as Note);
+    return true;
   }
 
   #countLasting(note: NoteChange, sign: 1 | -1): void {
@@ -576,7 +604,7 @@ export class KeyStore {
   }
 
   #home(key: string): StoredKey | null {
-    const row = this.#rows.get(key);
+    const row = this.rows.byKey.size === 0 ? undefined : this.rows.byKey.get(key);
     if (row !== undefined) return row.record;
     const value = this.#store.get(`k${key}`);
     if (value === null) return null;

@@ -14,7 +14,12 @@ import { parseEntryChanges } from '../../../core/events/entries/entries.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
 import { FencedError } from '../../../core/events/results/failure.ts';
-import { effectOf, type KeptChange, type KeptEffect } from '../../../core/events/results/kept-changes.ts';
+import {
+  effectOf,
+  type KeptChange,
+  type KeptChanges,
+  type KeptEffect,
+} from '../../../core/events/results/kept-changes.ts';
 import type { Reply } from '../../../core/events/results/reply.ts';
 import {
   DELETION_MS,
@@ -49,6 +54,7 @@ import type { TimelineWriter } from '../event-path/timeline-writer.ts';
 /** For the forwarded changes of one commit. */
 const RECORDS_MAX = 1000;
 const NO_REPLIES: readonly Reply[] = [];
+const NO_DELETION = (): null => null;
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 
 interface KeptRecordsOptions extends SinkContext {
@@ -65,6 +71,8 @@ interface DraftedKey {
   /** The name of its last forwarded change. Later changes must not overtake that. */
   lastForwarded: string | undefined;
   entries: StoredEntries | undefined;
+  /** Only inside the read that has drafted it, or a later one of the same step. */
+  readonly records: KeyStore;
 }
 
 type SetChange = Extract<KeptChange, { type: 'set' }>;
@@ -87,10 +95,7 @@ export class KeptRecords implements CommitPart {
       if (!this.#mayBeDue) queueMicrotask(onChange);
       this.#mayBeDue = true;
     };
-    const stop = intake.store.listen({
-      onLoaded: onForwarded,
-      onRecord: (one) => one.type === 'note' && one.name.startsWith(FORWARDED_NOTES.from) && onForwarded(),
-    });
+    const stop = intake.store.listen({ onLoaded: onForwarded, notes: FORWARDED_NOTES.from, onRecord: onForwarded });
     signal.addEventListener('abort', stop, { once: true });
     this.#options = options;
   }
@@ -124,23 +129,28 @@ export class KeptRecords implements CommitPart {
     const { kept, staged } = batchOf(commit) ?? {};
     // Its last try may have been fenced by another partition than its own.
     const only = commit.events[0]?.isSolitary ? staged?.partitions : undefined;
-    for (const [key, { from, changes }] of kept ?? []) {
-      const drafted = this.#keyIn(draft, key);
-      const isHere = drafted.lastForwarded === undefined && this.#claim(drafted.home, draft, only);
+    if (kept !== undefined) this.#read((records) => this.#addKept(kept, draft, records, only));
+    this.#options.timeline.endValues(draft);
+  }
+
+  #addKept(kept: KeptChanges, draft: Draft, records: KeyStore, only: readonly number[] | undefined): void {
+    const { isShared } = this.#options.intake.store;
+    for (const [key, { from, changes }] of kept) {
+      const drafted = this.#keyIn(draft, key, records);
+      const isHere = drafted.lastForwarded === undefined && (!isShared || this.#claim(drafted.home, draft, only));
       for (const change of changes) {
         if (isHere) this.#apply(change, drafted, draft);
         else this.#forward(change, String(from), drafted, draft);
       }
     }
-    this.#options.timeline.endValues(draft);
   }
 
   /** The reply follows the commit that applies it. @returns whether it is committed, here or on its way home */
   set(key: string, change: SetChange): Promise<boolean> {
     const { signal, onChange } = this.#options;
     const settled = new Promise<boolean>((onSettled) => {
-      this.#commit({ what: 'a setState', isRetried: false, onSettled }, this.#recordsOf(change), (draft) => {
-        const drafted = this.#keyIn(draft, key);
+      this.#commit({ what: 'a setState', isRetried: false, onSettled }, this.#recordsOf(change), (draft, records) => {
+        const drafted = this.#keyIn(draft, key, records);
         if (drafted.lastForwarded === undefined && this.#claim(drafted.home, draft))
           return this.#apply(change, drafted, draft);
         this.#forward(change, change.replyId, drafted, draft);
@@ -163,10 +173,10 @@ export class KeptRecords implements CommitPart {
   ): Promise<boolean> {
     const count = changes.reduce((sum, { change }) => sum + 1 + this.#recordsOf(change), 0);
     const settled = new Promise<boolean>((onSettled) => {
-      this.#commit({ what: 'the values of a backfill', isRetried: false, onSettled }, count, (draft) => {
+      this.#commit({ what: 'the values of a backfill', isRetried: false, onSettled }, count, (draft, records) => {
         if (!from.every((partition) => this.#claim(partition, draft))) throw new FencedError('a partition has moved');
         for (const { key, change } of changes) {
-          const drafted = this.#keyIn(draft, key);
+          const drafted = this.#keyIn(draft, key, records);
           if (edits === 'spare' && mayUndoEdit(key, change, drafted.text, draft)) continue;
           if (drafted.lastForwarded === undefined && this.#claim(drafted.home, draft))
             this.#apply(change, drafted, draft);
@@ -192,9 +202,9 @@ export class KeptRecords implements CommitPart {
     const onSettled = (): void => {
       this.#isApplying = false;
     };
-    this.#commit({ what: 'forwarded values of keep', isRetried: true, onSettled }, found.count, (draft) =>
+    this.#commit({ what: 'forwarded values of keep', isRetried: true, onSettled }, found.count, (draft, records) =>
       found.names.flatMap((name) => {
-        const [note, drafted] = [draft.noteOf(name), this.#keyIn(draft, keyInNoteName(name) ?? '')];
+        const [note, drafted] = [draft.noteOf(name), this.#keyIn(draft, keyInNoteName(name) ?? '', records)];
         if (note === null || !this.#claim(drafted.home, draft)) return [];
         draft.add({ ...note, type: 'note', text: null });
         return this.#apply(JSON.parse(note.text), drafted, draft);
@@ -224,19 +234,20 @@ export class KeptRecords implements CommitPart {
   #commit(
     about: Pick<RecordsCommit, 'what' | 'isRetried' | 'onSettled'>,
     count: number,
-    write: (draft: Draft) => readonly Reply[],
+    write: (draft: Draft, records: KeyStore) => readonly Reply[],
   ): void {
     const replies: Reply[] = [];
-    const addRecords = (_: Commit, draft: Draft) => void replies.splice(0, Infinity, ...write(draft));
+    const addRecords = (_: Commit, draft: Draft) =>
+      void replies.splice(0, Infinity, ...this.#read((records) => write(draft, records)));
     const writer = { countOf: () => count, addRecords };
     this.#options.commits.add({ ...about, type: 'records', events: [], result: { replies }, writer });
   }
 
-  #keyIn(draft: Draft, key: string): DraftedKey {
+  #keyIn(draft: Draft, key: string, records: KeyStore): DraftedKey {
     const keys = this.#drafted.get(draft) ?? this.#drafted.getOrInsert(draft, new Map());
     const known = keys.get(key);
     if (known !== undefined) return known;
-    const stored = this.#read((records) => records.keptKey(key));
+    const stored = records.keptKey(key);
     const drafted = {
       key,
       home: stored?.partition ?? this.#newHomeOf(key, draft),
@@ -244,6 +255,7 @@ export class KeptRecords implements CommitPart {
       text: draft.changesKey(key) ? null : (stored?.text ?? null),
       lastForwarded: this.#hasForwarded ? this.#lastForwardedOf(key) : undefined,
       entries: undefined,
+      records,
     };
     keys.set(key, drafted);
     return drafted;
@@ -290,10 +302,7 @@ export class KeptRecords implements CommitPart {
       return NO_REPLIES;
     }
     if (change.type === 'partial') this.#markWindow(change.name, drafted, draft);
-    const effect = effectOf(change, drafted.text, () => {
-      const deletion = draft.noteOf(deletionNameOf(drafted.key));
-      return deletion && Number(deletion.text);
-    });
+    const effect = effectOf(change, drafted.text, drafted.text === null ? deletionOf(drafted.key, draft) : NO_DELETION);
     if (change.type === 'set') return this.#applySet(change, effect, drafted, draft);
     const record = this.#write(effect, drafted, draft);
     if (change.event !== undefined)
@@ -349,7 +358,7 @@ export class KeptRecords implements CommitPart {
   }
 
   #entriesOf(drafted: DraftedKey): StoredEntries {
-    drafted.entries ??= this.#read((records) => new StoredEntries(records, drafted.key));
+    drafted.entries ??= new StoredEntries(drafted.records, drafted.key);
     return drafted.entries;
   }
 
@@ -369,6 +378,14 @@ export class KeptRecords implements CommitPart {
   #read<Result>(use: (records: KeyStore) => Result): Result {
     return this.#options.intake.store.mirror.read(use);
   }
+}
+
+/** @returns a function that reads the rank of the key's last deletion */
+function deletionOf(key: string, draft: Draft): () => number | null {
+  return () => {
+    const deletion = draft.noteOf(deletionNameOf(key));
+    return deletion && Number(deletion.text);
+  };
 }
 
 /** Resolves once the changes that are on their way home now have been applied. */

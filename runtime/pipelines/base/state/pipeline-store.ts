@@ -38,7 +38,12 @@ const LONGEST_ID = 'x'.repeat(32);
  */
 export type StoreKind = 'durable' | 'memory' | 'none';
 
-type StoreListener = Partial<Omit<MirrorListener, 'onApplying'>>;
+interface StoreListener extends Partial<Omit<MirrorListener, 'onApplying' | 'onRecords'>> {
+  /** A record was committed, here or by another process. */
+  onRecord?(record: StoreRecord): void;
+  /** If it is set, `onRecord` gets only the notes whose names begin with it. */
+  readonly notes?: string;
+}
 
 interface PipelineStoreOptions extends MirrorOptions {
   readonly kind: StoreKind;
@@ -77,9 +82,15 @@ export class PipelineStore {
     this.mirror = new StateMirror(
       { ...options, topic: options.kind === 'durable' ? options.topic : null },
       {
-        onApplying: (record) => this.onApplying?.(record),
-        onRecord(record) {
-          for (const listener of listeners) listener.onRecord?.(record);
+        onApplying: (records) => {
+          for (const record of records) this.onApplying?.(record);
+        },
+        onRecords(records) {
+          for (const record of records) {
+            const name = record.type === 'note' ? record.name : '';
+            for (const listener of listeners)
+              if (listener.notes === undefined || name.startsWith(listener.notes)) listener.onRecord?.(record);
+          }
         },
         onDue(kind, partition, at, dueMs) {
           for (const listener of listeners) listener.onDue?.(kind, partition, at, dueMs);

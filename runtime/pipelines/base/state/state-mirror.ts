@@ -62,7 +62,7 @@ const SAVE = {
   atShare: 1 / 3,
   pieceBytes: MIB / 8,
 };
-/** The indexes gather the changes of about a thousand keys. A save takes them in so many pieces. */
+/** The indexes gather the changes of about a thousand keys. A save takes them in so many pieces, or in more for kept rows. */
 const FLUSH = { pieces: 32, keys: 32 };
 /** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
 const REFRESH_MS = 3_600_000;
@@ -93,10 +93,10 @@ export interface MirrorOptions {
 }
 
 export interface MirrorListener {
-  /** A committed record is about to change the store. */
-  onApplying?(record: StoreRecord): void;
-  /** A record was committed, here or by another process. */
-  onRecord(record: StoreRecord): void;
+  /** Committed records are about to change the store. */
+  onApplying?(records: readonly StoreRecord[]): void;
+  /** Records were committed, here or by another process. */
+  onRecords(records: readonly StoreRecord[]): void;
   onDue: KeyStore['onDue'];
   /** The store has been opened or rebuilt, and is ready. */
   onLoaded(): void;
@@ -172,11 +172,11 @@ export class StateMirror {
 
   /** Whether the unsaved changes are far more than the disk should take in one save. */
   get isSaveLate(): boolean {
-    return this.#store.unsavedBytes > 2 * (this.#store.unsavedBytesMax ?? Infinity);
+    return this.unsavedBytes > 2 * (this.#store.unsavedBytesMax ?? Infinity);
   }
 
   get unsavedBytes(): number {
-    return this.#store.unsavedBytes;
+    return this.#store.unsavedBytes + this.#records.rows.unsavedBytes;
   }
 
   /** The store has all records up to it. Null unless it follows a topic that has offsets. */
@@ -282,14 +282,14 @@ export class StateMirror {
 
   /** Takes records without writing them to the topic. */
   apply(records: readonly StoreRecord[]): void {
-    for (const record of records) this.#listener.onApplying?.(record);
+    this.#listener.onApplying?.(records);
     // A store that is being loaded gets them from the topic.
     this.attempt(() =>
       this.read((stored) => {
         for (const record of records) stored.apply(record);
       }),
     );
-    for (const record of records) this.#listener.onRecord(record);
+    this.#listener.onRecords(records);
     // A store on disk is checked when it closes. Earlier reads would fill its cache, and find the damage that a test has planted.
     if (!this.isOnDisk && this.#recounts.isDue()) this.#recount();
     this.#saveSoon();
@@ -358,7 +358,7 @@ export class StateMirror {
       await Promise.race([this.#readOn(late), isLate]).catch(() => {}); // the next start reads the rest
     }
     if (runsExpensiveChecks()) this.#recount();
-    if (this.isReady && this.#store.unsavedBytes > 0) await this.#write().catch(() => {}); // the same
+    if (this.isReady && this.unsavedBytes > 0) await this.#write().catch(() => {}); // the same
     this.#status = 'unopened';
     await this.#store.close().catch(() => {});
   }
@@ -526,7 +526,7 @@ export class StateMirror {
       this.#move({ unreadId: null });
     this.#takeovers -= takeovers;
     this.#move({ atMs: read.nowMs });
-    if (this.#store.unsavedBytes > 0) this.#saveSoon();
+    if (this.unsavedBytes > 0) this.#saveSoon();
     if (isShared) this.#refreshLater();
   }
 
@@ -540,9 +540,9 @@ export class StateMirror {
       const isNew = offset >= firstUnread && purpose !== 'anchor' && !event.id.startsWith(this.#idPrefix);
       const record = isNew ? readStoreEvent(event) : null;
       if (record === null) continue;
-      if (purpose !== 'load') this.#listener.onApplying?.(record);
+      if (purpose !== 'load') this.#listener.onApplying?.([record]);
       this.#records.apply(record);
-      if (purpose !== 'load') this.#listener.onRecord(record);
+      if (purpose !== 'load') this.#listener.onRecords([record]);
     }
   }
 
@@ -557,15 +557,19 @@ export class StateMirror {
 
   // Saving
 
-  #countUnsaved(): void {
-    this.#memory.bytes = this.#store.unsavedBytes;
-    unsavedChanges.update(this, this.#closing.signal.aborted ? { unsavedBytes: 0 } : this.#store);
+  /** @returns `unsavedBytes` */
+  #countUnsaved(): number {
+    const { unsavedBytes } = this;
+    const { growthBytes = 0 } = this.#store;
+    this.#memory.bytes = unsavedBytes;
+    unsavedChanges.update(this, this.#closing.signal.aborted ? { unsavedBytes: 0 } : { unsavedBytes, growthBytes });
+    return unsavedBytes;
   }
 
   /** Counts them towards the thread's budget. A small disk lowers the limit. @param share  of what the budget allows them */
   #hasUnsaved(share: number): boolean {
-    const { unsavedBytes, unsavedBytesMax = Infinity } = this.#store;
-    this.#countUnsaved();
+    const { unsavedBytesMax = Infinity } = this.#store;
+    const unsavedBytes = this.#countUnsaved();
     return unsavedBytes > Math.min(share * (unsavedBytes + this.#memory.room), unsavedBytesMax);
   }
 
@@ -603,7 +607,7 @@ export class StateMirror {
       .run(() => this.#patiently(save))
       .finally(() => {
         this.#saving = null;
-        if (this.#store.unsavedBytes > 0) this.#saveSoon();
+        if (this.unsavedBytes > 0) this.#saveSoon();
       });
     return this.#saving;
   }
@@ -624,10 +628,11 @@ export class StateMirror {
   /** Does a save's work ahead, in pieces. Commits may add changes meanwhile, so the number of pieces is fixed. */
   async #prepareSave(): Promise<void> {
     const { clock } = this.#options.seams;
-    const pieces = 2 * FLUSH.pieces + Math.floor(this.#store.unsavedBytes / SAVE.pieceBytes);
+    const flushes = Math.max(FLUSH.pieces, Math.ceil(this.#records.rows.unsavedCount / FLUSH.keys));
+    const pieces = 2 * flushes + Math.floor(this.unsavedBytes / SAVE.pieceBytes);
     // After a failed read, a change may be incomplete, and must not be saved.
     for (let piece = 0; piece < pieces && this.#repair === null; piece += 1) {
-      if (piece < FLUSH.pieces) this.#records.flush(FLUSH.keys);
+      if (piece < flushes) this.#records.flush(FLUSH.keys);
       else if (this.#store.prepareSave?.(SAVE.pieceBytes) !== true) return;
       if (isTurnOver(clock)) await takeTurn(clock);
     }

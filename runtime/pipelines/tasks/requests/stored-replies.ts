@@ -77,6 +77,7 @@ export class StoredReplies implements CommitPart {
   constructor(options: StoredRepliesOptions) {
     this.#options = options;
     const stop = options.intake.store.listen({
+      notes: 'r',
       onRecord: (record) => this.#onRecord(record),
       onLoaded: () => this.sweep(),
     });
@@ -179,7 +180,7 @@ export class StoredReplies implements CommitPart {
   }
 
   #onRecord(record: StoreRecord): void {
-    if (record.type !== 'note' || record.text === null || record.name[0] !== 'r') return;
+    if (record.type !== 'note' || record.text === null) return;
     if (this.#stopTimer === null && addressInNote(record.name, 'receipt') !== null) this.#sweepLater(0);
     const address = addressInNote(record.name);
     if (address === null) return;

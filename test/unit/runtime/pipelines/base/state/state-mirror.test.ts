@@ -30,7 +30,7 @@ function sharedMirror() {
     startTimer: (ms: number, onTime: () => void) => clock.startTimer(ms, onTime),
   };
   const options = { pipeline: 'p', topic, directory: null, isShared: true, seams } as unknown as MirrorOptions;
-  const mirror = new StateMirror(options, { onRecord: () => {}, onDue: () => {}, onLoaded: () => {} });
+  const mirror = new StateMirror(options, { onRecords: () => {}, onDue: () => {}, onLoaded: () => {} });
   const commitElsewhere = async (key: string): Promise<number> => {
     const event = storeEvent({ type: 'key', partition: 0, key, text: '{"state":1}' }, key) as CloudEvent;
     log.push({ offset: log.length, event });
