@@ -36,7 +36,7 @@ export class DiskHold {
     const disk = intake.topic.propagator.diskGate;
     if (disk === undefined) return null;
     if (this.#sweep?.isRunning && intake.scheduler.areStartsBlocked) return disk.problemAt('low') ?? room.problem;
-    if (this.#holdsBacklog) return disk.problemAt('tight') ?? room.problem;
+    if (this.#holdsBacklog(disk.freeBytes)) return disk.problemAt('tight') ?? room.problem;
     if (tasks?.attempts.writeProblem) return disk.problemAt('tight') ?? tasks.attempts.writeProblem;
     const holdsTasks = tasks?.attempts.size === 0 && tasks.attempts.diskProblem && taskCountsOf(intake).open > 0;
     return holdsTasks ? disk.problemAt('full') : null;
@@ -49,26 +49,25 @@ export class DiskHold {
   /** @returns what may start */
   step(elapsedMs: number): 'everything' | 'timers' | 'nothing' {
     const { scheduler, topic } = this.#options.intake;
+    const freeBytes = topic.propagator.diskGate?.freeBytes ?? Infinity;
     // A sweep finishes first, or the backlog would take the first free space and hold up the other timers again.
     const isSweeping = this.#sweep?.isRunning === true && topic.propagator.diskGate?.problemAt('low') != null;
-    scheduler.areStartsBlocked = this.#holdsBacklog || isSweeping;
+    scheduler.areStartsBlocked = this.#holdsBacklog(freeBytes) || isSweeping;
     this.#sweep =
       scheduler.areStartsBlocked || this.#sweep?.isRunning
         ? (this.#sweep ?? new TimerSweep(this.#options, elapsedMs))
         : null;
     this.#sweep?.step(elapsedMs);
-    const freeBytes = topic.propagator.diskGate?.freeBytes ?? Infinity;
-    const unwrittenBytes = scheduler.counts.committing * SMALL_COMMIT_BYTES;
-    if (freeBytes < SMALL_DISK_BYTES && unwrittenBytes > unwrittenBytesFor(freeBytes)) return 'nothing';
+    if (freeBytes < SMALL_DISK_BYTES && scheduler.counts.committing * SMALL_COMMIT_BYTES > unwrittenBytesFor(freeBytes))
+      return 'nothing';
     return scheduler.areStartsBlocked ? 'timers' : 'everything';
   }
 
-  get #holdsBacklog(): boolean {
+  #holdsBacklog(freeBytes: number): boolean {
     const { intake, tasks, room } = this.#options;
-    const { scheduler, feed, store, topic } = intake;
-    const disk = topic.propagator.diskGate;
+    const { scheduler, feed, store } = intake;
     if (room.problem !== null) return true;
-    if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return false;
+    if (freeBytes >= SMALL_DISK_BYTES) return false;
     const excess =
       scheduler.totals.credits - scheduler.totals.creditsAside + feed.backlog.size - (tasks ? HARMLESS_EVENTS : 0);
     if (excess <= 0) return false;

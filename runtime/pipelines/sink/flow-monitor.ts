@@ -48,6 +48,10 @@ export class FlowMonitor {
     return this.#logged !== null;
   }
 
+  get isWatching(): boolean {
+    return this.#stopTimer !== null;
+  }
+
   /** Looks again in a few seconds. The sink calls it whenever it has work, so an idle pipeline needs no timer. */
   watch(): void {
     if (this.#stopTimer !== null || this.#options.signal.aborted) return;

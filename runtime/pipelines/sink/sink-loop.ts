@@ -103,17 +103,20 @@ export class SinkLoop {
   }
 
   #runSteps(): void {
-    const { intake } = this.#parts;
     const now = instantOf(this.#parts.options.seams.clock);
     const pass: Pass = { waitsForDisk: false, mayStart: false, isBlocked: false, indexMs: null };
     let waitMs = Infinity;
     for (const one of this.#steps) one.step?.(now, pass);
     for (const one of this.#steps) waitMs = Math.min(waitMs, one.waitMs?.(now, pass) ?? Infinity);
     this.#setAlarm(waitMs, now);
-    const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
-    if ((!this.isQuiet && !this.#isMomentary) || isWaiting || (!this.#sink.isPaused && !intake.hasRoom))
-      this.#monitor.watch();
+    if (!this.#monitor.isWatching && this.#mayStall) this.#monitor.watch();
     this.wake();
+  }
+
+  get #mayStall(): boolean {
+    const { intake } = this.#parts;
+    const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
+    return (!this.isQuiet && !this.#isMomentary) || isWaiting || (!this.#sink.isPaused && !intake.hasRoom);
   }
 
   /** Such work is no reason to look for a stall. That timer would keep a test's clock from skipping ticks. */
@@ -135,20 +138,20 @@ export class SinkLoop {
       // Start events, then tasks.
       lingering,
       { step: () => gate.step(), waitMs: (now) => gate.nextMs - now.elapsedMs },
-      { step: (now, pass) => this.#start(now, pass), waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
+      { step: this.#start, waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
       batchWait,
       intake.guard,
       tasks && { step: () => tasks.order.step(this.#sink.isPaused || tasks.isPaused) },
       tasks,
       // Clean up, and make room.
-      { step: () => this.#followLoads() },
+      { step: this.#followLoads },
       cancels,
       erasedUnread,
       this.#parts.kept,
       ...(runs?.steps ?? []),
-      { step: (now, pass) => this.#makeRoom(now, pass), waitMs: (_, pass) => (pass.isBlocked ? STUCK_MS : null) },
+      { step: this.#makeRoom, waitMs: (_, pass) => (pass.isBlocked ? STUCK_MS : null) },
       // Commit, and pull. At an `indexMs` of 0, the committer is already working on it.
-      { step: (_, pass) => this.#commit(pass), waitMs: (_, pass) => pass.indexMs || null },
+      { step: this.#commit, waitMs: (_, pass) => pass.indexMs || null },
       { step: () => intake.pullIfRoom() },
     ];
   }
@@ -160,34 +163,36 @@ export class SinkLoop {
     if (mayEnd) this.#parts.requests?.step();
   }
 
-  #start(now: Instant, pass: Pass): void {
+  readonly #start = (now: Instant, pass: Pass): void => {
     const { disk, entries } = this.#parts;
     const { driver, isPaused } = this.#sink;
     const allowed = disk.step(now.elapsedMs);
     pass.waitsForDisk = allowed !== 'everything';
-    pass.mayStart = !isPaused && !entries.isFull && !pass.waitsForDisk;
-    driver.step(now, { isPaused, room: entries.isFull ? 'nothing' : allowed });
+    const { isFull } = entries;
+    pass.mayStart = !isPaused && !isFull && !pass.waitsForDisk;
+    driver.step(now, { isPaused, room: isFull ? 'nothing' : allowed });
     if (driver.hasOutage && !this.#monitor.hasLogged) this.#monitor.look();
-  }
+  };
 
   /** Moves waiting events to the index, so that the events behind them can be read. */
-  #makeRoom(now: Instant, pass: Pass): void {
+  readonly #makeRoom = (now: Instant, pass: Pass): void => {
+    const { fair } = this.#scheduler;
     // In the index, cancels would count as a backlog, which such a disk holds.
-    if (!pass.waitsForDisk && !this.#parts.disk.isCritical) this.#parts.intake.readAhead(now);
-    else this.#scheduler.fair?.postponeShelving(now.elapsedMs);
+    if (fair !== null && !pass.waitsForDisk && !this.#parts.disk.isCritical) this.#parts.intake.readAhead(now);
+    else fair?.postponeShelving(now.elapsedMs);
     pass.isBlocked = !this.#sink.isPaused && this.#isBlocked;
     if (pass.isBlocked) this.#scheduler.relieve(now.elapsedMs, this.#parts.options.runner.load.meanMs ?? 0);
-  }
+  };
 
-  #commit(pass: Pass): void {
+  readonly #commit = (_: Instant, pass: Pass): void => {
     // Before `run`: a wait that ends right after it would neither start a commit nor set the alarm.
     pass.indexMs = this.#parts.committer.index.waitMs();
     this.#parts.committer.gathers = this.#sink.driver.resultsPerCommit ?? 1;
-    this.#parts.committer.run();
-  }
+    this.#parts.committer.run(pass.indexMs);
+  };
 
   /** Acts if partitions have arrived, or this sink is new. */
-  #followLoads(): void {
+  readonly #followLoads = (): void => {
     const { intake, replies, tasks } = this.#parts;
     if (this.#loads === intake.loads) return;
     const { open, ended, requests = [] } = taskCountsOf(intake);
@@ -198,7 +203,7 @@ export class SinkLoop {
     for (const { requests } of this.#parts.options.peers.all()) requests?.follow();
     const count = requests.reduce((sum, [, some]) => sum + some, open + ended);
     if (tasks === null && count > 0) this.#parts.options.seams.log.warn(`${count} tasks wait: ${UNDECLARED}`);
-  }
+  };
 
   /** Whether nothing is being handled or committed. Events may still wait. */
   get isQuiet(): boolean {

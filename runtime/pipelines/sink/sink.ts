@@ -363,7 +363,7 @@ export class Sink implements IntakeReader {
   }
 
   onChange(): void {
-    if (this.isRunning) this.#loop.onChange();
+    if (this.isAttached) this.#loop.onChange();
   }
 
   watchOnce(listener: () => void): void {

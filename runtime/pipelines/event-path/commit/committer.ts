@@ -244,33 +244,34 @@ export class Committer implements Commits, HeldCommits {
     return this.#busySinceMs !== null;
   }
 
-  /** Starts a transaction if there is work and none is in progress. */
-  run(): void {
-    if (this.#busySinceMs !== null || !this.#hasWork) return;
+  /** Starts a transaction if there is work and none is in progress. @param indexMs  what `index.waitMs` has just returned */
+  run(indexMs = this.index.waitMs()): void {
+    if (this.#busySinceMs !== null || !this.#hasWork(indexMs)) return;
     this.#run().catch((error: unknown) => {
       if (!this.#options.intake.haltIfBug(error)) throw error;
     });
   }
 
-  get #hasWork(): boolean {
-    return (
-      (this.#queue.has(this.gathers) || this.index.waitMs() === 0) && !this.isSuspended && !this.#options.signal.aborted
-    );
+  #hasWork(indexMs: number | null): boolean {
+    return (indexMs === 0 || this.#queue.has(this.gathers)) && !this.isSuspended && !this.#options.signal.aborted;
   }
 
   /** Results and moves to the index alternate, so an event is never stored and finished at the same time. */
   async #run(): Promise<void> {
     const { seams, onChange, intake } = this.#options;
-    while (this.#hasWork) {
+    do {
       this.#busySinceMs = seams.clock.elapsedMs();
       await this.#commit(this.#takeGroup());
       intake.dropReassigned();
-      if (this.index.waitMs() === 0) {
+      let indexMs = this.index.waitMs();
+      if (indexMs === 0) {
         onChange();
         await this.index.write();
+        indexMs = this.index.waitMs();
       }
-      if (this.#hasWork) onChange();
-    }
+      if (!this.#hasWork(indexMs)) break;
+      onChange();
+    } while (this.#hasWork(this.index.waitMs()));
     this.#busySinceMs = null;
     onChange();
   }
@@ -410,8 +411,8 @@ export class Committer implements Commits, HeldCommits {
     if (deadLetters.length > 0) publishes.push(...(await letters.forTransaction(deadLetters, this.#options.signal)));
     const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
-    const earlier = publishes.filter(({ topic }) => !topic.canPrepare);
-    return { znodes, publishes: publishes.filter(({ topic }) => topic.canPrepare), earlier, draft };
+    const { joint = [], earlier = [] } = Object.groupBy(publishes, ({ topic }) => (topic.canPrepare ? 'joint' : 'earlier'));
+    return { znodes, publishes: joint, earlier, draft };
   }
 
   #draftOf(group: readonly Commit[], emission: Draft['emission']): Draft {
