@@ -65,8 +65,7 @@ const encode: (text: string, at: number) => number = Buffer.prototype.write;
 
 export class BatchBuffer {
   #bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
-  /** The batch's memory; replaced when it grows. */
-  words = wordsOf(this.#bytes);
+  #words = wordsOf(this.#bytes);
   #size = FIRST_BYTES;
   /** Where the last whole record ends. */
   end = BATCH_HEADER_SIZE;
@@ -175,11 +174,6 @@ export class BatchBuffer {
     return end;
   }
 
-  /** Writes a text without a count. */
-  putUtf8(at: number, text: string): number {
-    return at + encode.call(this.reach(at + text.length * 3), text, at);
-  }
-
   /** Writes bytes with their count in front. */
   putBytes(at: number, value: Uint8Array | null): number {
     const start = this.putCount(at, value?.length ?? -1);
@@ -200,7 +194,7 @@ export class BatchBuffer {
     const size = to - from;
     // Four at a time, which may write up to three too many: after the end, where nothing is written yet.
     if (at + size + 3 > this.#size) this.#enlarge(at + size + 3);
-    const { words } = this;
+    const words = this.#words;
     for (let done = 0; done < size; done += 4) words.setInt32(at + done, words.getInt32(from + done, true), true);
     return at + size;
   }
@@ -231,7 +225,7 @@ export class BatchBuffer {
 
   #use(bytes: Buffer): void {
     this.#bytes = bytes;
-    this.words = wordsOf(bytes);
+    this.#words = wordsOf(bytes);
     this.#size = bytes.length;
   }
 }

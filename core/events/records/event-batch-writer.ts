@@ -12,7 +12,6 @@ import { recordToWrite } from '../envelope/passed-record.ts';
 import { EncodedEntry } from '../envelope/short-entry.ts';
 import { dataTextOf, withoutText } from '../envelope/text-data.ts';
 import { HeaderWriter } from './header-writer.ts';
-import { NOT_PLAIN, putJson } from './json-value.ts';
 
 const USUAL_WITHOUT_TYPE = { contentType: undefined, kind: usualKindOf(undefined) };
 
@@ -60,13 +59,9 @@ export class EventBatchWriter {
     const kind = kindOf(event, this.#usual.kind);
     const keyAt = buffer.beginRecord(timeMs, buffer.count);
     const valueAt = partitionkey === undefined ? buffer.putBytes(keyAt, null) : buffer.putText(keyAt, partitionkey);
-    let at = kind === 'json' && json === undefined ? putJson(buffer, valueAt, event.data) : NOT_PLAIN;
-    let dataType = kind === this.#usual.kind ? null : kind;
-    if (at === NOT_PLAIN) {
-      const value = json ?? recordValue(event, kind);
-      at = typeof value === 'string' ? buffer.putText(valueAt, value) : buffer.putBytes(valueAt, value);
-      if (value === null) dataType = null;
-    }
+    const value = json ?? recordValue(event, kind);
+    const at = typeof value === 'string' ? buffer.putText(valueAt, value) : buffer.putBytes(valueAt, value);
+    const dataType = value === null || kind === this.#usual.kind ? null : kind;
     buffer.endRecord(this.#headers.put(at, event, dataType), timeMs);
   }
 

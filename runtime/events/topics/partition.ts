@@ -29,7 +29,8 @@ import type { OpenTransaction } from '../broker/link-frames.ts';
 import { ignoreGone, OwnerError, OwnerGoneError, ownerError } from '../shared/owner-errors.ts';
 import type { ErasedRecords } from '../storage/partition/erase-pass.ts';
 import { encodeEvents, encodeOwnRecords, endOfBatches, type ReadBatches } from './batches.ts';
-import type { Marker, OwnerLink, ProduceAnswer } from './owners/owner-link.ts';
+import type { Marker, OwnerLink } from './owners/owner-link.ts';
+import type { ProduceAnswer } from './owners/produce-frames.ts';
 
 /** Offsets from `first` (inclusive) to `next` (exclusive). */
 export interface LogRange {

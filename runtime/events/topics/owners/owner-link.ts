@@ -31,24 +31,22 @@ import {
 import { OwnerError, OwnerGoneError } from '../../shared/owner-errors.ts';
 import type { ErasedRecords } from '../../storage/partition/erase-pass.ts';
 import { JoinedRequests } from './joined-requests.ts';
+import {
+  type PartitionBatch,
+  PRODUCE_VERSION,
+  type ProduceAnswer,
+  readProduced,
+  writeProduce,
+} from './produce-frames.ts';
 
 /** The versions of requests to the owner: the last ones with names of topics in place of ids. */
 const VERSIONS = new Map([
-  [produce.key, 9],
+  [produce.key, PRODUCE_VERSION],
   [fetchRecords.key, 12],
   [listOffsets.key, 7],
 ]);
 /** It is not in the table, because a start would then load the messages of transactions. */
 const MARKERS_VERSION = 1;
-
-/** The owner's response for one batch. */
-export interface ProduceAnswer {
-  readonly errorCode: number;
-  readonly baseOffset: number;
-  /** The time that the owner gave all records; -1 if they kept their own. */
-  readonly logAppendTimeMs: number;
-  readonly errorMessage: string | null;
-}
 
 /** Ends a producer's transaction in a partition. */
 export interface Marker extends OpenTransaction {
@@ -59,11 +57,6 @@ export interface PartitionListener {
   /** Readers may see more, or events were removed at the front. */
   readonly onMoved: (report: ExtentReport) => void;
   readonly onLost: (loss: Loss) => void;
-}
-
-interface PartitionBatch {
-  readonly index: number;
-  readonly records: Buffer;
 }
 
 interface PartitionMarker {
@@ -268,10 +261,13 @@ export class OwnerLink {
     this.#link.close();
   }
 
-  async #produce(name: string, partitionData: readonly PartitionBatch[]): Promise<readonly ProduceAnswer[]> {
-    const topicData = [{ name, partitionData }];
-    const { responses } = await this.request(produce, { acks: -1, timeoutMs: 0, topicData });
-    return responses[0]?.partitionResponses ?? [];
+  #produce(topic: string, batches: readonly PartitionBatch[]): Promise<readonly ProduceAnswer[]> {
+    return this.#ask((id) => {
+      const writer = this.#link.beginFrame();
+      writer.writeByte(LinkFrame.kafka);
+      writeProduce(writer, id, topic, batches);
+      this.#link.endFrame();
+    }, readProduced);
   }
 
   async #writeMarkers(name: string, items: readonly PartitionMarker[]): Promise<readonly number[]> {

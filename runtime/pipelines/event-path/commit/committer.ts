@@ -411,7 +411,9 @@ export class Committer implements Commits, HeldCommits {
     if (deadLetters.length > 0) publishes.push(...(await letters.forTransaction(deadLetters, this.#options.signal)));
     const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
-    const { joint = [], earlier = [] } = Object.groupBy(publishes, ({ topic }) => (topic.canPrepare ? 'joint' : 'earlier'));
+    const { joint = [], earlier = [] } = Object.groupBy(publishes, ({ topic }) =>
+      topic.canPrepare ? 'joint' : 'earlier',
+    );
     return { znodes, publishes: joint, earlier, draft };
   }
 
