@@ -54,6 +54,8 @@ export interface OpenBatch extends Pick<BatchHeader, 'recordCount' | 'baseTimeMs
 /** Room for the length of a record; nearly all have between 64 and 8191 bytes. */
 const LENGTH_BYTES = 2;
 const VARINT_BYTES_MAX = 8;
+/** What a record has before its key. There is always room for that after the last record. */
+const START_BYTES_MAX = LENGTH_BYTES + 1 + 2 * VARINT_BYTES_MAX;
 /** Up to here a loop over ASCII beats Node.js's encoder. */
 const SHORT_TEXT = 32;
 const FIRST_BYTES = 4096;
@@ -78,7 +80,7 @@ export class BatchBuffer {
     if (!Number.isInteger(timeMs) || Math.abs(timeMs) > TIME_MS_MAX) throw new RangeError(`${timeMs} is no time`);
     if (this.count === 0) this.#baseTimeMs = timeMs;
     const at = this.end + LENGTH_BYTES;
-    const bytes = this.reach(at + 1 + 2 * VARINT_BYTES_MAX);
+    const bytes = this.#bytes;
     bytes[at] = 0;
     // The records of a commit have one time.
     bytes[at + 1] = 0;
@@ -91,6 +93,7 @@ export class BatchBuffer {
     const end = this.putLength(this.end, LENGTH_BYTES, at);
     if (end > BATCH_BYTES_MAX) throw new BatchTooLargeError(end);
     if (this.count === 0 || timeMs > this.#maxTimeMs) this.#maxTimeMs = timeMs;
+    if (end + START_BYTES_MAX > this.#size) this.#enlarge(end + START_BYTES_MAX);
     this.count += 1;
     this.end = end;
   }
@@ -148,17 +151,24 @@ export class BatchBuffer {
 
   #putAnyText(at: number, text: string): number {
     // Nearly all strings have one byte per character.
-    const bytes = this.reach(at + VARINT_BYTES_MAX + 3 * text.length);
+    const end = at + VARINT_BYTES_MAX + 3 * text.length;
+    const bytes = end > this.#size ? this.reach(end) : this.#bytes;
     const start = putVarint(bytes, at, text.length);
     const size = encode.call(bytes, text, start);
     return size === text.length ? start + size : this.putLength(at, start - at, start + size);
   }
 
-  /** Like `putText` for a prefix and a whole number. @param prefix  ASCII, and shorter than 48 characters */
-  putNumbered(at: number, prefix: string, number: number): number {
+  /**
+   * Writes a header whose value is a prefix and a whole number.
+   * @param lead  all that comes before the length of that value
+   * @param prefix  ASCII, and shorter than 48 characters
+   */
+  putNumbered(begin: number, lead: Uint8Array, prefix: string, number: number): number {
+    const at = begin + lead.length;
     let end = at + 2 + prefix.length;
     for (let bound = 10; bound <= number; bound *= 10) end += 1;
     const bytes = end > this.#size ? this.reach(end) : this.#bytes;
+    bytes.set(lead, begin);
     bytes[at] = 2 * (end - at - 1);
     for (let index = 0; index < prefix.length; index++) bytes[at + 1 + index] = prefix.charCodeAt(index);
     for (let place = end - 1, rest = number; place > at + prefix.length; place--, rest = Math.floor(rest / 10))

@@ -95,7 +95,7 @@ export class OwnRecordWriter {
     const buffer = this.#buffer;
     const valueAt = putEntryKey(buffer, buffer.beginRecord(this.#timeMs, buffer.count), lead, name);
     const at = json === undefined ? buffer.putCount(valueAt, -1) : buffer.putText(valueAt, json);
-    buffer.endRecord(this.#putId(buffer.putRaw(at, SHORT_LEAD)), this.#timeMs);
+    buffer.endRecord(buffer.putNumbered(at, SHORT_LEAD, this.#idPrefix, this.#idNumber++), this.#timeMs);
   }
 
   /** @param type  from `typeHeadersOf` @param text  null deletes the key */
@@ -104,7 +104,8 @@ export class OwnRecordWriter {
     const keyAt = buffer.beginRecord(this.#timeMs, buffer.count);
     const valueAt = buffer.putText(keyAt, key);
     let at = text === null ? buffer.putCount(valueAt, -1) : buffer.putText(valueAt, text);
-    const stampAt = this.#putId(buffer.putRaw(at, text === null ? BEFORE_TOMBSTONE_ID : BEFORE_TEXT_ID));
+    const lead = text === null ? BEFORE_TOMBSTONE_ID : BEFORE_TEXT_ID;
+    const stampAt = buffer.putNumbered(at, lead, this.#idPrefix, this.#idNumber++);
     const typeAt = this.#putStamp(stampAt);
     at = buffer.repeat(buffer.putRaw(typeAt, type), keyAt, valueAt);
     if (text !== null) at = buffer.putRaw(at, TEXT_TYPE);
@@ -119,10 +120,6 @@ export class OwnRecordWriter {
     if (this.#stampTo > this.#stampFrom) return buffer.repeat(begin, this.#stampFrom, this.#stampTo);
     const at = buffer.putText(buffer.putText(begin, `${ATTRIBUTE_PREFIX}source`), this.#stamp.source);
     return buffer.putText(buffer.putText(at, `${ATTRIBUTE_PREFIX}time`), this.#stamp.time);
-  }
-
-  #putId(at: number): number {
-    return this.#buffer.putNumbered(at, this.#idPrefix, this.#idNumber++);
   }
 }
 
