@@ -20,7 +20,6 @@ import type { Graph } from './graph.ts';
 
 interface KnownSpan {
   readonly record: ReadRecord;
-  readonly topic: string;
   /** As its subscription names it. */
   readonly topicId: string | undefined;
   /** Its offset is one from which on the source has all steps. */
@@ -33,11 +32,12 @@ export class ReadNotes {
   /** For a source's list of steps: the offset from which on it has all of those. */
   readonly #completeFrom = new WeakMap<ReadSource['steps'], number>();
 
-  /** By partition: the span that has covered its last event. It usually covers the next one too. */
-  readonly #lastSpans: (KnownSpan | undefined)[] = [];
+  /** By topic and partition: the span that has covered its last event. It usually covers the next one too. */
+  readonly #lastSpans: ReadonlyMap<string, (KnownSpan | undefined)[]>;
 
   constructor(graph: Graph) {
     this.#reached = new Map(graph.inputs.map((topic) => [topic, reachedFrom(graph, topic)]));
+    this.#lastSpans = new Map(graph.inputs.map((topic) => [topic, []]));
   }
 
   /** For a table without a record. Call it before an event moves the clock, which would otherwise look like that of an older state. */
@@ -48,9 +48,8 @@ export class ReadNotes {
   /** For a value that all steps get. @param record  the table's */
   note(record: ReadRecord, topic: string, timeMs: number, scope: OperatorScope): void {
     const { place } = scope;
-    const last = place && this.#lastSpans[place.partition];
-    if (last?.record !== record || last.topic !== topic || scope.topic !== topic)
-      return this.#add(record, topic, timeMs, scope);
+    const last = place && this.#lastSpans.get(topic)?.[place.partition];
+    if (last?.record !== record || scope.topic !== topic) return this.#add(record, topic, timeMs, scope);
     const { span } = last;
     const isInSpan =
       last.topicId === place?.topicId && timeMs >= span[0] && timeMs <= span[1] && (place?.offset ?? -1) >= span[2];
@@ -64,8 +63,9 @@ export class ReadNotes {
     if (source !== undefined && span !== undefined) {
       const offset = Math.max(span[2], this.#completeOffsetOf(source));
       const { topicId } = scope.place ?? {};
-      if (place.partition >= 0)
-        this.#lastSpans[place.partition] = { record, topic, topicId, span: [span[0], span[1], offset] };
+      const spans = this.#lastSpans.get(topic);
+      if (place.partition >= 0 && spans !== undefined)
+        spans[place.partition] = { record, topicId, span: [span[0], span[1], offset] };
       if (place.offset >= offset) return;
     }
     const next = withEvent(record, { ...place, timeMs, steps: this.#reached.get(topic) ?? [] });

@@ -15,8 +15,8 @@ export type StepClock = Pick<EventClock, 'observeValue' | 'atTick' | 'finalMs' |
 /** `heldMs` is missing if it is the later of the other two. */
 type Entry = readonly [newestMs: number, atMs: number, floorMs?: number, heldMs?: number];
 
-/** All fields of an entry. */
-const FIELDS = ['0', '1', '2', '3'];
+const FIELDS = ['0', '1', '2'];
+const HELD_FIELDS = [...FIELDS, '3'];
 
 export const pinnedClock: StepClock = {
   observeValue(state, timeMs, nowMs) {
@@ -37,38 +37,33 @@ export const pinnedClock: StepClock = {
   progress,
 };
 
-/** `observeValue` for a step that has its cell. The usual value is the newest one, and ahead of its step's time. */
-export function observeIn(cell: Cell, { timeMs }: { timeMs: number }, step: { watermarkMs: number; nowMs: number }) {
-  const { watermarkMs, nowMs } = step;
-  const entry = cell.value as Entry | undefined;
-  const isUsual = entry?.length === 4 && timeMs > entry[0] && timeMs > watermarkMs && watermarkMs > NEVER;
-  if (!isUsual || watermarkMs < Math.max(entry[2] as number, entry[3] as number))
-    return raiseClock(cell, timeMs, watermarkMs, watermarkMs, nowMs);
-  // As a list of any values, it shares its numbers with the event.
-  const next = (cell.draft === undefined ? [null, null, null, null] : entry) as unknown[];
-  if (next === (entry as unknown)) cell.beforeEdit(next, FIELDS);
-  else cell.set(next, true);
-  next[0] = timeMs;
-  next[1] = nowMs;
-  next[2] = watermarkMs;
-  next[3] = watermarkMs;
-  return watermarkMs;
-}
-
-/** Each of its times only rises. A value raises all three, the last two to its step's time. @returns the time that it has released */
-function raiseClock(cell: Cell, timeMs: number, toFloorMs: number, toReleasedMs: number, nowMs: number): number {
+/**
+ * Each of its times only rises. A value raises all three, the last two to its step's time.
+ * @param timeMs  `NEVER` without a value
+ * @returns the time that it has released
+ */
+export function raiseClock(cell: Cell, timeMs: number, toFloorMs: number, toReleasedMs: number, nowMs: number): number {
   const entry = cell.value as Entry | undefined;
   const newestBefore = entry === undefined ? NEVER : entry[0];
   const floorBefore = entry?.[2] ?? NEVER;
   const releasedBefore = entry === undefined ? NEVER : (entry[3] ?? Math.max(newestBefore, floorBefore));
-  const newestMs = Math.max(newestBefore, timeMs);
-  const floorMs = Math.max(floorBefore, toFloorMs);
-  const releasedMs = Math.max(releasedBefore, toReleasedMs);
+  // Unlike `Math.max`, a choice allocates no number.
+  const isNewest = timeMs > newestBefore;
+  const raisesFloor = toFloorMs > floorBefore;
+  const releases = toReleasedMs > releasedBefore;
+  const releasedMs = releases ? toReleasedMs : releasedBefore;
   // An unchanged table needs no commit.
-  if (entry === undefined || newestMs > newestBefore || floorMs > floorBefore || releasedMs > releasedBefore) {
-    const atMs = entry === undefined || newestMs > newestBefore ? nowMs : entry[1];
-    const isHeld = releasedMs < Math.max(newestMs, floorMs);
-    cell.set(isHeld ? [newestMs, atMs, floorMs, releasedMs] : [newestMs, atMs, floorMs]);
+  if (entry === undefined || isNewest || raisesFloor || releases) {
+    const isHeld = releasedMs < Math.max(newestBefore, timeMs, floorBefore, toFloorMs);
+    const isDraft = cell.draft !== undefined && entry?.length === (isHeld ? 4 : 3);
+    // As a list of any values, it shares its numbers with the event.
+    const next = (isDraft ? entry : isHeld ? [null, null, null, null] : [null, null, null]) as unknown[];
+    if (isDraft) cell.beforeEdit(next, isHeld ? HELD_FIELDS : FIELDS);
+    else cell.set(next, true);
+    next[0] = isNewest ? timeMs : (entry?.[0] ?? NEVER);
+    next[1] = isNewest || entry === undefined ? nowMs : entry[1];
+    next[2] = raisesFloor ? toFloorMs : floorBefore;
+    if (isHeld) next[3] = releasedMs;
   }
   return releasedMs === NEVER ? -Infinity : releasedMs;
 }

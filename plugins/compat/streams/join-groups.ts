@@ -64,6 +64,7 @@ export function splitJoinGroup(name: string, state: StateStore, erased?: ErasedK
 }
 
 class GroupedValues<Payload> implements JoinValues<Payload> {
+  readonly entries = Infinity;
   readonly singles: SingleValues<Payload>;
   readonly summary: Cell<Summary>;
   readonly #state: StateStore;

@@ -47,6 +47,8 @@ export interface Expired<Payload> {
 export interface JoinValues<Payload> {
   /** It replaces a value with the same side, key, time, source and id. */
   put(waiting: Waiting<Payload>): void;
+  /** There are no more values than this. */
+  readonly entries: number;
   /** Whether the span has at least so many. */
   isFull(span: Span, max: number): boolean;
   /** Notes that they have a partner. @returns them by time, source and id */
@@ -169,6 +171,10 @@ export class SingleValues<Payload> implements JoinValues<Payload> {
     return this.#within({ side, key, fromMs: -Infinity, toMs: LAST_MS }, max).map((cell) =>
       this.#waitingIn(side, cell),
     );
+  }
+
+  get entries(): number {
+    return this.#expiries.part.entries;
   }
 
   get firstMs(): number {

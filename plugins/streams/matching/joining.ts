@@ -159,6 +159,7 @@ export class Joining<Payload> {
     watermarkMs: number,
   ): void {
     const { withinMs, outOfOrderMs, perKeyMax } = this.#rules;
+    if (values.entries < perKeyMax) return;
     // Without a hold, the values that wait are no further from a new one. With one, far more may wait.
     const nearMs = withinMs + outOfOrderMs;
     // Values that only a hold has kept count only against others of their kind.
@@ -168,27 +169,23 @@ export class Joining<Payload> {
       throw new RangeError(`${perKeyMax} events of ${JSON.stringify(key)} already wait on the ${side}`);
   }
 
+  /** When the oldest value expires. */
+  dueMs(state: StateStore): number {
+    return this.#valuesIn(state).firstMs + this.#rules.withinMs + 1;
+  }
+
+  /** No value that may be emitted on its own is earlier. */
+  pendingMs(state: StateStore): number {
+    return this.#rules.unmatched === 'none' ? Infinity : this.#valuesIn(state).firstAloneMs();
+  }
+
   #outlook(state: StateStore): ReturnType<TimedOperator['outlook']> {
-    const { withinMs, unmatched } = this.#rules;
     const reading = this.#clock.progress(state);
     if (reading === null) return null;
-    const dueMs = this.#valuesIn(state).firstMs + withinMs + 1;
-    const timeMs = unmatched === 'none' ? Infinity : this.#valuesIn(state).firstAloneMs();
-    const pending = { timeMs, fromMs: timeMs };
-    // A stream asks after each event, and one literal is faster than a spread.
     const { outOfOrderMs, idleMs, newestMs, atMs, freeMs, finalMs } = reading;
-    return {
-      outOfOrderMs,
-      idleMs,
-      newestMs,
-      atMs,
-      freeMs,
-      finalMs,
-      dueMs,
-      heldDueMs: dueMs,
-      pending,
-      spanMs: withinMs,
-    };
+    const [dueMs, timeMs, spanMs] = [this.dueMs(state), this.pendingMs(state), this.#rules.withinMs];
+    const pending = { timeMs, fromMs: timeMs };
+    return { outOfOrderMs, idleMs, newestMs, atMs, freeMs, finalMs, dueMs, heldDueMs: dueMs, pending, spanMs };
   }
 }
 

@@ -1,7 +1,7 @@
 /** The steps without state, between `from` and `to`. */
 
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { type Item, ItemContext, keepsRecord, withId, withValue } from '../item.ts';
+import { type Item, ItemContext, keepsRecord, withValue } from '../item.ts';
 import { passDrop, type Step, type StepKind, type StepPlan, synchronous, userFunction } from '../step.ts';
 
 /** It also ends an endless generator. */
@@ -61,8 +61,9 @@ export function numbered(item: Item, values: unknown, what: string, context?: It
   for (const value of values as Iterable<unknown>) {
     if (items.length >= EXPANDED_MAX) throw new RangeError(`more than ${EXPANDED_MAX} values from one`);
     context?.settle();
-    const id = `${item.id}#${items.length + 1}`;
-    items.push(withId(withValue(item, copyOf(synchronous(value))), id));
+    const own = withValue(item, copyOf(synchronous(value)));
+    own.ownId = `${item.id}#${items.length + 1}`;
+    items.push(own);
   }
   return items;
 }

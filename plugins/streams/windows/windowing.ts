@@ -14,7 +14,7 @@ import {
   warnOnce,
 } from 'threadkeeper/plugin';
 import { type Cell, opened } from '../../../core/events/operators/cells.ts';
-import { observeIn, pinnedClock, type StepClock } from '../../../core/events/operators/pinned-clock.ts';
+import { pinnedClock, raiseClock, type StepClock } from '../../../core/events/operators/pinned-clock.ts';
 import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
 import type { Holds } from '../../../core/events/operators/timed-operator.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
@@ -148,7 +148,7 @@ export class Windowing {
   ): Cell<StoredWindow> | null {
     // A step's state has no other owner.
     if (this.#layout.lateMs > 0 || (cells.quietAt !== cells.part.plainChanges && !cells.isQuietFor(this))) return null;
-    const watermarkMs = observeIn(cells.clock, value, scope);
+    const watermarkMs = raiseClock(cells.clock, value.timeMs, scope.watermarkMs, scope.watermarkMs, scope.nowMs);
     this.#checkPartition?.(value.key, scope.partition);
     return this.#steady.addUsual(cells, value, watermarkMs, drafts);
   }
