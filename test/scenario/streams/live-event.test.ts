@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
+import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { liveCostOf, MORE_MESSAGES_MAX } from '../../bench/one-pipeline/live-event.ts';
@@ -69,6 +70,27 @@ t('a later event waits for an open transaction of this process', async () => {
     assert.is(await znodes.commit(part.ops), 'committed');
     part.committed();
   });
+});
+
+t('a list that is published in several slices is merged as a whole', async () => {
+  const first = definePipeline('first', (from) =>
+    from('hits')
+      .keyBy(() => 'all')
+      .scan((seen: readonly number[], value) => [...seen, Number(value)].slice(0, 2), [])
+      .keep(),
+  );
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'slices') };
+  const config: object = { ensemble, propagator: 'log', topics: { hits: { partitions: 2 } }, pipelines: [first] };
+  runtime = await start({ config, log() {} });
+  await runtime.publish('hits', at(1, 'a', 1));
+  await runtime.catchUp('first');
+  const other = ['b', 'c', 'd', 'e'].find((key) => partitionOfKey(key, 2) !== partitionOfKey('a', 2)) as string;
+  const later = Array.from({ length: 2 * runtime.pipelines.services.topics.named('hits').batchMax }, () =>
+    at(3, 'a', 3),
+  );
+  await runtime.publish('hits', [...later, at(2, other, 2)]);
+  await runtime.catchUp('first');
+  assert.equal(await runtime.stateOf('first', 'all'), [1, 2]);
 });
 
 t('a later event waits for an open transaction of a Kafka client', async () => {

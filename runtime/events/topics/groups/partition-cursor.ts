@@ -3,8 +3,8 @@
  *
  * Fetches ahead of the pulls, a batch of bytes at a time, and unpacks and decodes when pulled. If it has fetched everything and has room, it gets new
  * batches directly: most readers never ask the owner. A reader that keeps up gets copies of the events themselves; one that lags, or
- * takes ranges, keeps their bytes, which need less memory.
- * Once revoked it delivers nothing, and unsettled deliveries belong to the next member.
+ * takes ranges, keeps their bytes, which need less memory. Once revoked it delivers nothing, and unsettled deliveries belong to the next
+ * member.
  */
 
 import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';

@@ -58,13 +58,15 @@ export class UnsettledBytes {
   settle(partition: number, ranges: readonly OffsetRange[], committed?: Promise<void>): void {
     const sizes = this.#sizes.get(partition);
     if (sizes === undefined || sizes.size === 0) return;
+    let smallBytes = 0;
     for (const [first, next] of ranges)
       for (let offset = first; offset < next; offset += 1) {
         const bytes = sizes.get(offset) ?? 0;
         sizes.delete(offset);
-        if (bytes < LARGE_RECORD_BYTES) this.#release(bytes);
+        if (bytes < LARGE_RECORD_BYTES) smallBytes += bytes;
         else void this.#releaseLarge(bytes, committed);
       }
+    this.#release(smallBytes);
   }
 
   /** Waits until the subscriber has let go of the event, so that its memory is freed before the next one is read. */
