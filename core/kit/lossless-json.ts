@@ -40,7 +40,11 @@ function isPlain(value: unknown, depth: number): boolean {
   const prototype = Object.getPrototypeOf(value);
   if (depth === 0 || (prototype !== Object.prototype && prototype !== Array.prototype)) return false;
   if (Array.isArray(value)) return arePlain(value, depth - 1);
-  for (const name in value) if (!isPlain(value[name as keyof object], depth - 1)) return false;
+  for (const name in value) {
+    const member: unknown = value[name as keyof object];
+    // Most members are strings and numbers.
+    if (typeof member !== 'string' && !Number.isFinite(member) && !isPlain(member, depth - 1)) return false;
+  }
   return true;
 }
 

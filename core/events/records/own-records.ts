@@ -32,7 +32,6 @@ const ESCAPES = Array.from({ length: 0x80 }, (_, unit) => {
   const json = JSON.stringify(String.fromCharCode(unit)).slice(1, -1);
   return unit < 0x20 || unit === QUOTE || unit === BACKSLASH ? json : undefined;
 });
-const ESCAPE_CHARS_MAX = 6;
 /** The lengths below this take one byte. */
 const ONE_BYTE = 64;
 
@@ -125,23 +124,26 @@ export class OwnRecordWriter {
 
 /** Writes the key without building it. */
 function putEntryKey(buffer: BatchBuffer, begin: number, lead: string, name: string): number {
-  const reserved = lead.length + name.length + 3 < ONE_BYTE ? 1 : 2;
-  const bytes = buffer.reach(begin + reserved + lead.length + ESCAPE_CHARS_MAX * name.length + 3);
-  let at = begin + reserved;
+  let size = lead.length + '""]'.length;
   let all = 0;
-  for (let index = 0; index < lead.length; index++) {
-    all |= lead.charCodeAt(index);
-    bytes[at++] = lead.charCodeAt(index);
+  for (let index = 0; index < lead.length; index++) all |= lead.charCodeAt(index);
+  for (let index = 0; index < name.length; index++) {
+    const unit = name.charCodeAt(index);
+    all |= unit;
+    size += ESCAPES[unit & 0x7f]?.length ?? 1;
   }
+  if (all > 0x7f) return buffer.putText(begin, `${lead}${JSON.stringify(name)}]`);
+  const reserved = size < ONE_BYTE ? 1 : 2;
+  const bytes = buffer.reach(begin + reserved + size);
+  let at = begin + reserved;
+  for (let index = 0; index < lead.length; index++) bytes[at++] = lead.charCodeAt(index);
   bytes[at++] = QUOTE;
   for (let index = 0; index < name.length; index++) {
     const unit = name.charCodeAt(index);
-    const spelling = ESCAPES[unit & 0x7f];
-    all |= unit;
+    const spelling = ESCAPES[unit];
     if (spelling === undefined) bytes[at++] = unit;
     else for (let one = 0; one < spelling.length; one++) bytes[at++] = spelling.charCodeAt(one);
   }
-  if (all > 0x7f) return buffer.putText(begin, `${lead}${JSON.stringify(name)}]`);
   bytes[at++] = QUOTE;
   bytes[at++] = CLOSE_LIST;
   return buffer.putLength(begin, reserved, at);

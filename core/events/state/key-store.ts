@@ -461,7 +461,10 @@ export class KeyStore {
       if (next !== null) this.#count(next, 1, keyBytes(key, next.text), Number(after !== null));
     }
     this.#relabel(key, home, next);
-    if (home !== null || next !== null) this.#store.set(`k${key}`, next && keyValueOf(next));
+    const value = next && keyValueOf(next);
+    // Reads find a new kept row among the rows, and most such rows are not written again.
+    const isAdded = row !== undefined && home === null && value !== null && this.#store.add(`k${key}`, value);
+    if (!isAdded && (home !== null || next !== null)) this.#store.set(`k${key}`, value);
     if (row !== undefined) this.rows.onRecord(row, next);
   }
 

@@ -85,6 +85,13 @@ function commonPrefixOf(keys: readonly string[]): string {
   return length < PREFIX_CHARS_MIN ? '' : first.slice(0, length);
 }
 
+function withoutPrefix(keys: readonly string[], { length }: string): readonly string[] {
+  if (length === 0) return keys;
+  const suffixes = new Array<string>(keys.length);
+  for (let at = 0; at < keys.length; at += 1) suffixes[at] = (keys[at] as string).slice(length);
+  return suffixes;
+}
+
 export function parseHead(text: string): Head {
   const body = text.slice(text.indexOf(' ') + 1);
   if (text !== `${checksum(body)} ${body}`) throw new StoreDamageError('the head record fails its checksum');
@@ -103,9 +110,14 @@ function hasRoom(leaf: Page, key: string): boolean {
   return leaf.keys.length < LEAF_ENTRIES && key.length <= PAGE_KEY_CHARS / LEAF_ENTRIES;
 }
 
-/** Tells most indexes apart by a few characters of their prefixes. Two that share a slot only lose time. */
+/**
+ * Tells most indexes apart by a few characters of their prefixes. The names of a stream's entries begin alike, and differ around the
+ * `\0` after their step. Two that share a slot only lose time.
+ */
 function slotOf(key: string): number {
-  return (key.charCodeAt(0) + 7 * key.charCodeAt(1) + 29 * key.charCodeAt(5)) & (LEAF_SLOTS - 1);
+  const stepEnd = key.indexOf('\0');
+  const ofStep = stepEnd < 0 ? 0 : 5 * stepEnd + key.charCodeAt(stepEnd + 3);
+  return (key.charCodeAt(0) + 7 * key.charCodeAt(1) + 29 * key.charCodeAt(5) + ofStep) & (LEAF_SLOTS - 1);
 }
 
 /** Only a changed leaf is surely still in the tree, unless it is empty. The cache may have dropped any other, and read it again. */
@@ -116,14 +128,20 @@ function isInChangedLeaf(key: string, { isChanged, keys }: Page): boolean {
 function isOverfull({ isLeaf, keys }: Page): boolean {
   if (keys.length > (isLeaf ? LEAF_ENTRIES : BRANCH_ENTRIES)) return true;
   let chars = 0;
-  for (const key of keys) chars += key.length;
+  for (let at = 0; at < keys.length; at += 1) chars += (keys[at] as string).length;
   return keys.length >= 4 && chars > PAGE_KEY_CHARS;
 }
 
+/** `splice` would allocate its result. */
 function insertEntry({ keys, refs, sums }: Page, index: number, key: string, ref: number | string): void {
-  keys.splice(index, 0, key);
-  refs.splice(index, 0, ref);
-  sums.splice(index, 0, null);
+  for (let at = keys.length; at > index; at -= 1) {
+    keys[at] = keys[at - 1] as string;
+    refs[at] = refs[at - 1] as number | string;
+    sums[at] = sums[at - 1] as number | null;
+  }
+  keys[index] = key;
+  refs[index] = ref;
+  sums[index] = null;
 }
 
 function removeEntry({ keys, refs, sums }: Page, index: number): void {
@@ -400,7 +418,8 @@ export class CheckedTree {
     // As in `add`, most keys need no path.
     const path = leaf.isChanged && leaf.keys.length > 1 ? null : this.#pathTo(key);
     if (path !== null) this.#markChanged(path);
-    this.#dropValue(path?.page ?? leaf, index);
+    const ref = (path?.page ?? leaf).refs[index];
+    if (typeof ref === 'number') this.#dropValue(ref);
     this.#changedValues.delete(key);
     this.#values.delete(key);
     if (path === null) return removeEntry(leaf, index);
@@ -412,10 +431,8 @@ export class CheckedTree {
     this.#rootId = this.#addPage(true, [], [], []);
   }
 
-  #dropValue(leaf: Page, index: number): void {
-    const ref = leaf.refs[index];
-    if (typeof ref !== 'number') return;
-    this.#dropRecord(ref);
+  #dropValue(id: number): void {
+    this.#dropRecord(id);
     this.changedBytes += ENTRY_BYTES;
   }
 
@@ -434,7 +451,7 @@ export class CheckedTree {
       }
     }
     const prefix = commonPrefixOf(keys);
-    const text = JSON.stringify([isLeaf, keys.map((key) => key.slice(prefix.length)), refs, sums, prefix]);
+    const text = JSON.stringify([isLeaf, withoutPrefix(keys, prefix), refs, sums, prefix]);
     this.#records.set(id, text);
     page.bytes = pageBytes(page, text, prefix);
     page.isChanged = false;
@@ -455,12 +472,12 @@ export class CheckedTree {
 
   /** Returns the value's checksum. */
   #putValue(leaf: Page, index: number, value: string, inlineChars: number): number {
+    const ref = leaf.refs[index];
     if (value.length <= inlineChars) {
-      this.#dropValue(leaf, index);
+      if (typeof ref === 'number') this.#dropValue(ref);
       leaf.refs[index] = value;
       return 0;
     }
-    const ref = leaf.refs[index];
     const id = typeof ref === 'number' ? ref : this.#nextId++;
     const text = value.isWellFormed() && value[0] !== ESCAPE ? value : ESCAPE + JSON.stringify(value);
     leaf.refs[index] = id;

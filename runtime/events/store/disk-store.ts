@@ -31,6 +31,10 @@ function bytesOf(records: RecordChanges): number {
   return bytes;
 }
 
+function throwClosed(): never {
+  throw new Error('the store of keys is closed');
+}
+
 export class DiskStore implements OrderedStore {
   mark: string | null;
   readonly #engine: Engine;
@@ -88,7 +92,7 @@ export class DiskStore implements OrderedStore {
   }
 
   async purge(): Promise<void> {
-    this.#checkOpen();
+    if (this.#openTree === null) throwClosed();
     const last = this.#unwritten.at(-1);
     await this.#queue.run(async () => {
       if (last !== undefined) await this.#writeUpTo(last);
@@ -111,12 +115,7 @@ export class DiskStore implements OrderedStore {
   }
 
   get #tree(): CheckedTree {
-    this.#checkOpen();
-    return this.#openTree as CheckedTree;
-  }
-
-  #checkOpen(): void {
-    if (this.#openTree === null) throw new Error('the store of keys is closed');
+    return this.#openTree ?? throwClosed();
   }
 
   #read(id: number): string | undefined {

@@ -112,9 +112,11 @@ export class KeptRecords implements CommitPart {
   countOf(commit: Commit, keys: Set<string>): number {
     const mayForward = this.#options.intake.store.isShared || this.#hasForwarded;
     let count = 0;
-    for (const [key, { changes }] of batchOf(commit)?.kept ?? []) {
+    const kept = batchOf(commit)?.kept;
+    // The entries of a Map would each be an array.
+    for (const key of kept?.keys() ?? []) {
       let hasRecord = false;
-      for (const change of changes) {
+      for (const change of kept?.get(key)?.changes ?? []) {
         count += this.#recordsOf(change);
         hasRecord ||= change.type !== 'window';
       }
@@ -135,7 +137,8 @@ export class KeptRecords implements CommitPart {
 
   #addKept(kept: KeptChanges, draft: Draft, records: KeyStore, only: readonly number[] | undefined): void {
     const { isShared } = this.#options.intake.store;
-    for (const [key, { from, changes }] of kept) {
+    for (const key of kept.keys()) {
+      const { from, changes = [] } = kept.get(key) ?? {};
       const drafted = this.#keyIn(draft, key, records);
       const isHere = drafted.lastForwarded === undefined && (!isShared || this.#claim(drafted.home, draft, only));
       for (const change of changes) {

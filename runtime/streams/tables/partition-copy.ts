@@ -130,9 +130,8 @@ export class PartitionCopy implements CachedTables {
         ? []
         : stateful.map((name) => [name, new TableCopy(opened, name, sizes.get(name) ?? 0, partsOf(name))]),
     );
-    const room = (table: StateTable, bytes: number): Room => this.#room(table, bytes);
     this.state = new PartitionState(partition, operators, (name) => ({
-      room,
+      room: this.#room,
       isCramped: () => tableMemory.isCramped(),
       guardsValues,
       hasParts: isStream(name),
@@ -180,10 +179,10 @@ export class PartitionCopy implements CachedTables {
     return this.#store !== null && this.problem === null && this.#damage === null && !table.isPinned;
   }
 
-  #room(table: StateTable, bytes: number): Room {
+  readonly #room = (table: StateTable, bytes: number): Room => {
     if (this.canEvict(table) || tableMemory.hasRoom(bytes)) return 'free';
     return table.isPinned || (this.problem === null && this.#damage === null) ? 'full' : 'outage';
-  }
+  };
 
   /** Never rejects. */
   shrink(share: number): Promise<void> {
