@@ -6,6 +6,8 @@ const CHARS_MAX = 1 << 17;
 const ENTRY_CHARS = 16;
 
 export class TextCache<Value extends object | string> {
+  /** Those of this thread that have entries. So create a cache only for something that lasts, such as a module or a rule. */
+  static readonly #filled = new Set<TextCache<object | string>>();
   readonly #make: (text: string) => Value;
   readonly #values = new Map<string, Value>();
   #chars = 0;
@@ -14,18 +16,27 @@ export class TextCache<Value extends object | string> {
     this.#make = make;
   }
 
+  /** For an erase. */
+  static clearAll(): void {
+    for (const cache of TextCache.#filled) cache.#clear();
+  }
+
   of(text: string): Value {
     return this.#values.get(text) ?? this.#add(text);
   }
 
   #add(text: string): Value {
-    if (this.#chars > CHARS_MAX) {
-      this.#values.clear();
-      this.#chars = 0;
-    }
+    if (this.#chars > CHARS_MAX) this.#clear();
+    if (this.#chars === 0) TextCache.#filled.add(this);
     const value = this.#make(text);
     this.#values.set(text, value);
     this.#chars += ENTRY_CHARS + text.length;
     return value;
+  }
+
+  #clear(): void {
+    this.#values.clear();
+    this.#chars = 0;
+    TextCache.#filled.delete(this);
   }
 }

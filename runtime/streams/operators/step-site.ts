@@ -18,6 +18,7 @@ import {
 } from '../../../core/events/operators/table-edit.ts';
 import { RANGE_KEYS } from '../../../core/events/records/known-keys.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
+import { TextCache } from '../../../core/kit/text-cache.ts';
 import type { RunnerLoad } from '../../pipelines/base/handler/handler-runner.ts';
 import { type Applied, Applier } from './applier.ts';
 import type { BatchOutput } from './batch-output.ts';
@@ -115,6 +116,7 @@ export class LocalSite implements StepSite {
     chain.movers.forgetKeys();
     // A worker thread has its own.
     RANGE_KEYS.clear();
+    TextCache.clearAll();
     this.#parts.waitingResults.releaseKeys(state.partition);
     const undo = state.savepoint();
     try {

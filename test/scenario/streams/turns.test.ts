@@ -3,6 +3,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { RANGE_KEYS } from '../../../core/events/records/known-keys.ts';
+import { TextCache } from '../../../core/kit/text-cache.ts';
 import { definePipeline, type From, type Stream } from '../../../plugins/streams/index.ts';
 import { type App, defineApp } from '../../../runtime/app/index.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -124,6 +125,16 @@ t('an erase clears the keys that ranges remember', async () => {
   assert.ok(RANGE_KEYS.has('k7'));
   await app.erase('k7', { topics: [] });
   assert.not(RANGE_KEYS.has('k7'));
+});
+
+t('an erase clears the strings that top and distinct remember', async () => {
+  const made: string[] = [];
+  const cache = new TextCache((text) => `${made.push(text)}`);
+  await storeBacklog((from) => bidsOf(from).to('out'));
+  for (const text of ['k7', 'k7']) cache.of(text);
+  await app.erase('k7', { topics: [] });
+  cache.of('k7');
+  assert.equal(made, ['k7', 'k7']);
 });
 
 t.run();

@@ -37,6 +37,7 @@ import { topicsOfTables } from '../../../../core/events/tables/settings.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
 import { replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { TextCache } from '../../../../core/kit/text-cache.ts';
 import { ERASED_EVENT } from '../../../events/shared/erased-events.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -217,6 +218,7 @@ export class Erasure {
       return await this.#run();
     } finally {
       RANGE_KEYS.clear();
+      TextCache.clearAll();
       if (this.#merging.length > 0) this.#options.services.merges().resume();
     }
   }
