@@ -91,7 +91,10 @@ export function withChanges<List extends StepList>(next: List, deploy: Deploy): 
   const kept = new KeptSteps(next, deploy);
   const { steps, tables } = kept;
   const names = [...new Set([...steps.map(({ name }) => name), ...tables])];
-  const differences = new Map(names.map((name) => [name, differenceOf(name, next, stored)]));
+  const unaware = unawareSteps(steps, stored);
+  const differences = new Map(
+    names.map((name) => [name, kept.follows(name, unaware) ? 'outline' : differenceOf(name, next, stored)]),
+  );
   const changed = names.filter((name) => differences.get(name) !== null);
   if (changed.length === 0) return next;
 
@@ -111,6 +114,16 @@ export function withChanges<List extends StepList>(next: List, deploy: Deploy): 
     steps: next.steps.map((step) => (outdated.includes(step) ? withOutdated(step, untilMsOf(step.name)) : step)),
     unmarked: [...(next.unmarked ?? []), ...unmarked],
   };
+}
+
+/**
+ * 0.2.0 has stored no outlines, and no state for the steps that take rows out of later tables (row-steps.ts). Such a step knows none of
+ * the earlier rows, which would then never leave.
+ */
+function unawareSteps(steps: readonly ShapedStep[], stored: StepList): readonly string[] {
+  if (stored.outlines !== undefined) return [];
+  const isNew = ({ kind, name }: ShapedStep) => !stored.steps.some((one) => one.kind === kind && one.name === name);
+  return steps.flatMap((step) => (['merge', 'expiry'].includes(step.kind) && isNew(step) ? step.name : []));
 }
 
 /** `past`: a table's values stay right, and it lacks only older ones. */
