@@ -1,7 +1,6 @@
 /**
- * What a stream's own commits cannot record about its inputs (E772): which topics are moved copies of them, which have been
- * compacted, and which get transactions. For state that is older than its record, this note is also the only sign that an input was
- * replaced.
+ * What a stream's own commits cannot record about its inputs (E772): which topics are moved copies of them, and which have been
+ * compacted. For state that is older than its record, this note is also the only sign that an input was replaced.
  */
 
 import { propertiesOf } from '../../kit/properties.ts';
@@ -13,8 +12,6 @@ export interface FirstInputs {
   readonly ids: readonly (readonly [topic: string, id: string])[];
   /** The inputs that have been compacted. A later change of their settings brings no event back. */
   readonly compacted: readonly string[];
-  /** By input: whether it has ever been seen with the marker of a transaction. One that was always empty is absent. */
-  readonly markers?: Readonly<Record<string, boolean>>;
 }
 
 export const NOTHING_NOTED: FirstInputs = { round: '', ids: [], compacted: [] };
@@ -24,14 +21,9 @@ export function firstInputsPath(storedName: string): string {
 }
 
 export function firstInputsIn(json: unknown): FirstInputs {
-  const { round, ids, compacted, markers } = propertiesOf(json);
+  const { round, ids, compacted } = propertiesOf(json);
   if (typeof round !== 'string' || !Array.isArray(ids)) return NOTHING_NOTED;
-  return {
-    round,
-    ids,
-    compacted: Array.isArray(compacted) ? compacted : [],
-    markers: { ...(markers as FirstInputs['markers']) },
-  };
+  return { round, ids, compacted: Array.isArray(compacted) ? compacted : [] };
 }
 
 /** Adds the inputs that the note lacks. A process that is still in an earlier round changes nothing. */
@@ -39,13 +31,7 @@ export function withInputs(noted: FirstInputs, now: FirstInputs): FirstInputs {
   if (noted.round !== now.round) return noted.round > now.round ? noted : now;
   const added = now.ids.filter(([topic]) => !noted.ids.some(([known]) => known === topic));
   const compacted = [...new Set([...noted.compacted, ...now.compacted])];
-  const seen = Object.entries(now.markers ?? {}).filter(([topic]) => noted.markers?.[topic] !== true);
-  return {
-    ...noted,
-    ids: [...noted.ids, ...added],
-    compacted,
-    markers: { ...noted.markers, ...Object.fromEntries(seen) },
-  };
+  return { ...noted, ids: [...noted.ids, ...added], compacted };
 }
 
 export function withCopy(noted: FirstInputs, sourceId: string, copyId: string): FirstInputs {

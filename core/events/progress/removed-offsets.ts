@@ -26,13 +26,12 @@ export interface RetentionLoss {
 }
 
 /** The offset of an idle reader may stand before the marker of the last transaction, which is no event. */
-export function mayHaveEvents({ from, end }: RemovedRange): boolean {
+function mayHaveEvents({ from, end }: RemovedRange): boolean {
   return end - from > 1;
 }
 
 function isAlike(one: RemovedRange, other: RemovedRange): boolean {
-  if (one.partition !== other.partition || one.isThinned !== other.isThinned) return false;
-  return one.isThinned === true || mayHaveEvents(one) === mayHaveEvents(other);
+  return one.partition === other.partition && one.isThinned === other.isThinned;
 }
 
 /** Keeps a reader's gaps until someone takes them. Bound: one range for each partition, which may then cover offsets that were read. */

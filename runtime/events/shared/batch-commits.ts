@@ -55,6 +55,8 @@ export interface NotingSubscription extends Subscription {
   takeRemoved?(): readonly RemovedRange[];
   /** The last of those in each partition, also if they are taken. */
   latestRemoved?(): readonly RemovedRange[];
+  /** Commits the offsets without an event that it has passed since its last commit, such as those of an aborted transaction. */
+  savePassed?(): Promise<void>;
   /** See `GroupMember`. */
   stopAt?(ends: readonly number[] | null): void;
   /** See `GroupMember`. */

@@ -178,7 +178,6 @@ async function openGaps({ config, operators }: CheckedPipeline, intake: Intake, 
     round: services.rounds.of(config.storedName) ?? '',
     aheadMs,
     graph,
-    isWritten: (topic) => services.merges().isWritten(topic),
     removed: () => (isMerged ? runOf() : intake.subscription)?.latestRemoved() ?? [],
     signal: services.closing,
   });

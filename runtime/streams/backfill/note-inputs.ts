@@ -1,10 +1,9 @@
-/** Notes the ids of a stream's inputs, and which of them are compacted or get transactions (E772). */
+/** Notes the ids of a stream's inputs, and which of them are compacted (E772). */
 
 import { firstInputsIn, firstInputsPath, withInputs } from '../../../core/events/backfill/first-inputs.ts';
 import { isSame } from '../../../core/events/plan/differences.ts';
 import { jsonIn, updateJson } from '../../events/shared/znodes.ts';
 import type { PipelineServices } from '../../pipelines/lifecycle/make-pipeline.ts';
-import { endsWithMarker } from '../operators/input-gaps.ts';
 
 export interface ReadInputs {
   readonly storedName: string;
@@ -26,13 +25,8 @@ export async function noteInputs({ storedName, round, topics }: ReadInputs, serv
     return (cleanup?.policy ?? 'delete') === 'delete' ? [] : [topic];
   };
   const compacted = (await Promise.all(topics.map(ifCompacted))).flat();
-  const markers: Record<string, boolean> = {};
-  for (const topic of topics) {
-    const found = await endsWithMarker(services.topics.named(topic), signal);
-    if (found !== undefined) markers[topic] = found;
-  }
   const path = firstInputsPath(storedName);
-  const change = (json: unknown) => withInputs(firstInputsIn(json), { round, ids, compacted, markers });
+  const change = (json: unknown) => withInputs(firstInputsIn(json), { round, ids, compacted });
   const noted = jsonIn((await znodes.read(path))?.data ?? null);
   if (!isSame(noted, change(noted))) await updateJson({ znodes, path, time: seams, signal }, change);
 }

@@ -4,25 +4,25 @@
  *
  * A reader meets a gap by itself, except for the one before its first event. So a znode has what each input lacked when the stream began
  * to read it. A stream that was told where to begin, by `from: 'end'` or by a reprocess, lacks nothing.
+ *
+ * Nothing says whether a removed offset had an event, or only the marker of a transaction. So each one counts, and a stream stores its
+ * position past the markers that it has seen.
  */
 
 import type { StepGraph } from '../../../core/events/backfill/branch.ts';
-import { firstInputsIn, firstInputsPath } from '../../../core/events/backfill/first-inputs.ts';
-import { type MissedEvents, stepsFolding } from '../../../core/events/backfill/missed-events.ts';
-import { readBatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
+import { type MissedEvents, newlyMissed, stepsFolding } from '../../../core/events/backfill/missed-events.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import { setLimits } from '../../../core/events/operators/time-limits.ts';
 import { CATALOG_PATH } from '../../../core/events/plan/catalog.ts';
 import { fieldOf, inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { isMergedStream } from '../../../core/events/plan/outline.ts';
-import { mayHaveEvents, type RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
+import type { RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
 import { timeOfRound } from '../../../core/events/reprocess/round.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
 import { retry } from '../../kit/retry.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { oldestMs } from '../../pipelines/base/topics/oldest-event.ts';
-import type { Topic } from '../../pipelines/base/topics/topic.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
 
 interface Gap extends MissedEvents {
@@ -44,8 +44,6 @@ interface InputGapsParts {
   readonly graph: StepGraph;
   /** The last gaps that its reader has met in each partition. */
   readonly removed: () => readonly RemovedRange[];
-  /** Whether a pipeline of the app writes to the topic. */
-  readonly isWritten: (topic: string) => boolean;
   readonly topics: Topics;
   readonly znodes: Znodes;
   readonly seams: Seams;
@@ -54,24 +52,26 @@ interface InputGapsParts {
 
 /** A reload keeps the reader. By then, retention may have moved on, and suggest a later time. */
 const KNOWN = new WeakMap<RemovedRange, Promise<Gap | null>>();
-/** A topic's writers usually treat its partitions alike. */
-const SAMPLED_PARTITIONS = 8;
 
 export class InputGaps {
   readonly #parts: InputGapsParts;
   /** By topic. */
   readonly #folding = new Map<string, readonly string[]>();
+  readonly #path: string;
   #atStart: readonly Gap[] = [];
   #met: readonly Gap[] = [];
+  /** As of the last `remember`. */
+  #rememberedEnds = 0;
 
   constructor(parts: InputGapsParts) {
     this.#parts = parts;
+    this.#path = `/threadkeeper/pipelines/${parts.config.storedName}/input-gaps`;
   }
 
   /** Call it before the steps get an event. */
   async open(): Promise<void> {
     const { config, round, znodes, seams: time, signal } = this.#parts;
-    const path = `/threadkeeper/pipelines/${config.storedName}/input-gaps`;
+    const path = this.#path;
     const read = (at: string) => retry(() => znodes.read(at), { time, signal });
     // In this order, because another process writes its note before it enters the stream in the catalog.
     const hasRun = (await read(`${CATALOG_PATH}/${config.storedName}`)) !== null;
@@ -106,6 +106,24 @@ export class InputGaps {
     this.#met = gaps.filter((gap) => gap !== null);
   }
 
+  /** Call it before the position passes a gap without a commit of the steps. After a restart, no reader would meet that gap again. */
+  async remember(): Promise<void> {
+    const { znodes, seams: time, signal, round } = this.#parts;
+    const { ends } = this;
+    if (ends === this.#rememberedEnds) return;
+    await this.update();
+    const met = this.#met;
+    const isReplaced = (gap: Gap) => newlyMissed(met, [gap]).length === 0;
+    const withMet = (json: unknown): Starts => {
+      const noted = json as Starts;
+      return noted.round === round
+        ? { ...noted, gaps: [...noted.gaps.filter((gap) => !isReplaced(gap)), ...met] }
+        : noted;
+    };
+    if (met.length > 0) await updateJson({ znodes, path: this.#path, time, signal }, withMet);
+    this.#rememberedEnds = ends;
+  }
+
   /** What the steps of this partition have missed, as of the last `update`. */
   of(partition: number): readonly MissedEvents[] {
     const isMerged = isMergedStream(this.#parts.config);
@@ -129,8 +147,7 @@ export class InputGaps {
   /** Null if the stream lacks nothing. If a topic cannot be asked, that is not proven. */
   async #gapOf(range: RemovedRange): Promise<Gap | null> {
     const { topic, partition, end, isThinned } = range;
-    const isLoss = isThinned ? this.#isCompaction(range) : this.#hasHadEvents(range);
-    if (!(await isLoss.catch(() => true))) return null;
+    if (isThinned && !(await this.#isCompaction(range).catch(() => true))) return null;
     const untilMs = await this.#untilMsOf(topic, partition, end);
     return { topic, partition, untilMs, ...(isThinned && { steps: this.#foldingOf(topic) }) };
   }
@@ -141,16 +158,6 @@ export class InputGaps {
     const topic = topics.named(name);
     if ((await topic.propagator.rewind?.cleanup?.())?.policy === 'delete') return false;
     return round === '' || ((await oldestMs(topic, { partition, offset }, signal)) ?? Infinity) > timeOfRound(round);
-  }
-
-  /** A single offset was an event if we have seen that its topic gets no transactions. */
-  async #hasHadEvents(range: RemovedRange): Promise<boolean> {
-    const { config, topics, znodes, isWritten, signal } = this.#parts;
-    if (mayHaveEvents(range)) return true;
-    if (isWritten(range.topic)) return false;
-    const { markers } = firstInputsIn(jsonIn((await znodes.read(firstInputsPath(config.storedName)))?.data ?? null));
-    const seen = [markers?.[range.topic], await endsWithMarker(topics.named(range.topic), signal)];
-    return seen.includes(false) && !seen.includes(true);
   }
 
   async #gapsBefore(topic: string): Promise<readonly Gap[]> {
@@ -170,22 +177,4 @@ export class InputGaps {
     const storedMs = await oldestMs(topics.named(topic), { partition, offset }, signal).catch(() => null);
     return Math.ceil((storedMs ?? seams.clock.now()) + aheadMs);
   }
-}
-
-/** Whether a partition of the topic ends with a transaction. Undefined if the topic is empty. */
-export async function endsWithMarker(
-  { propagator: { bounds } }: Topic,
-  signal: AbortSignal,
-): Promise<boolean | undefined> {
-  if (bounds?.batchesAt === undefined) return false;
-  let sampled = 0;
-  for (const [partition, end] of (await bounds.extent(signal)).ends.entries()) {
-    if (sampled === SAMPLED_PARTITIONS) break;
-    if (end <= (await bounds.startOf(partition, signal))) continue;
-    const { bytes } = await bounds.batchesAt(partition, end - 1, 1, signal);
-    // An open transaction is not visible.
-    if (bytes.length === 0 || readBatchHeader(bytes, 0).isTransactional) return true;
-    sampled += 1;
-  }
-  return sampled === 0 ? undefined : false;
 }

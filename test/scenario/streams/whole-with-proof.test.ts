@@ -1,9 +1,11 @@
 /** A value is whole only with proof: what a deploy may change without a mark, and what lacks the events that retention has removed. */
 
-import { firstInputsPath } from '../../../core/events/backfill/first-inputs.ts';
+import { Kafka, logLevel } from 'kafkajs';
+import { offsetPath } from '../../../core/events/topics/names.ts';
 import { definePipeline, type From, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
 import { testTopology } from '../../../runtime/app/testing.ts';
+import { checkpointPath } from '../../../runtime/pipelines/event-path/source/checkpoint.ts';
 import { eventually } from '../../support/eventually.ts';
 import { findFreePorts } from '../../support/free-ports.ts';
 import { start } from '../../support/start-runtime.ts';
@@ -125,6 +127,18 @@ function cutTopic(): Promise<void> {
   });
 }
 
+async function removeAll(app: Runtime): Promise<void> {
+  const partition = (await (await app.eventLog()).openTopic('numbers')).partition(0);
+  await removeUpTo(app, [(await partition.writtenEnd()) ?? 0]);
+}
+
+/** Where the stream would continue after a crash. */
+async function storedOffsetOf(app: Runtime, chain: Chain): Promise<number> {
+  const path = chain === TOTAL ? offsetPath('p', 'numbers', 0) : checkpointPath('p');
+  const { data } = await app.client().getData(path);
+  return Number(/"offsets?":\[?(\d+)/.exec(String(data))?.[1]);
+}
+
 const MERGED: Chain = (from) => total(from(numbers).keyBy((_, { key }) => key));
 
 for (const [how, chain] of Object.entries({ 'by partition': TOTAL, merged: MERGED })) {
@@ -163,31 +177,61 @@ for (const [how, chain] of Object.entries({ 'by partition': TOTAL, merged: MERGE
     assert.not.match(site.lines.join('\n'), 'a step has changed');
   });
 
-  t(`one removed offset is a gap, unless it may be the marker of a transaction: ${how}`, async () => {
-    await deploy(chain, ...EVENTS);
-    await withoutStream(async (app) => {
-      for (const event of [at(22, 'b', 1), at(23, 'a', 8)]) await app.publish(numbers, event);
-      await removeUpTo(app, [5]);
-    });
-    assert.is(await rowsOf(await deploy(chain)), 'a=14? b=2?');
-
-    await site.close();
-    const feeder = definePipeline('feeder', (from) => from('others').to('numbers'));
-    const both = () => site.deploy(feeder, { ...ONE, pipelines: [feeder, streamOf(chain)] });
-    let app = await both();
-    await app.publish('others', EVENTS);
+  const FEEDER = definePipeline('feeder', (from) => from('others').to('numbers'));
+  const deployFed = async (...events: typeof EVENTS): Promise<Runtime> => {
+    const app = await site.deploy(FEEDER, { ...ONE, pipelines: [FEEDER, streamOf(chain)] });
+    if (events.length > 0) await app.publish('others', events);
+    await app.catchUp('feeder');
     await app.catchUp('p');
-    await app.status();
-    await eventually(async () => String((await app.client().getData(firstInputsPath('p'))).data).includes('markers'));
-    await withoutStream(async (other) => {
-      const partition = (await (await other.eventLog()).openTopic('numbers')).partition(0);
-      await removeUpTo(other, [(await partition.writtenEnd()) ?? 0]);
+    return app;
+  };
+
+  for (const [topic, run] of Object.entries({ without: deploy.bind(null, chain), with: deployFed }))
+    t(`one removed event is a gap, in a topic ${topic} transactions: ${how}`, async () => {
+      await run(...EVENTS);
+      await withoutStream(async (app) => {
+        await app.publish(numbers, at(22, 'b', 1));
+        await removeAll(app);
+      });
+      assert.is(await rowsOf(await run(at(23, 'a', 8))), 'a=14? b=2?');
     });
-    // The stream no longer knows that a pipeline has written the topic.
-    app = await deploy(chain, at(22, 'b', 1));
-    assert.is(await rowsOf(app), 'a=6 b=3');
+
+  t(`the marker of the last transaction is no gap: ${how}`, async () => {
+    await deployFed(...EVENTS);
+    await withoutStream(removeAll);
+    assert.is(await rowsOf(await deploy(chain, at(22, 'b', 1))), 'a=6 b=3');
+  });
+
+  t(`nor is a transaction that was aborted after the stream's last commit: ${how}`, async () => {
+    const [kafkaPort = 0] = await findFreePorts(1);
+    const ensemble = { replicas: 1, clientPort: null, dataDir: site.dataDir, kafkaPort };
+    const app = await site.deploy(streamOf(chain), { ...ONE, ensemble });
+    await app.publish(numbers, EVENTS);
+    await app.catchUp('p');
+    const kafka = new Kafka({ brokers: [`127.0.0.1:${kafkaPort}`], logLevel: logLevel.NOTHING });
+    const producer = kafka.producer({ transactionalId: 'shop', idempotent: true, maxInFlightRequests: 1 });
+    await producer.connect();
+    const transaction = await producer.transaction();
+    await transaction.send({ topic: 'numbers', messages: [{ key: 'a', value: '1' }] });
+    await transaction.abort();
+    await producer.disconnect();
+    // Its events, the aborted one, and the marker.
+    await eventually(async () => (await storedOffsetOf(app, chain)) === EVENTS.length + 2, { withinMs: 20_000 });
+    await withoutStream(removeAll);
+    assert.is(await rowsOf(await deploy(chain, at(22, 'b', 1))), 'a=6 b=3');
   });
 }
+
+t('a merge remembers a gap that no event follows, because its position passes that at once', async () => {
+  await deploy(MERGED, ...EVENTS);
+  await withoutStream(async (app) => {
+    await app.publish(numbers, at(22, 'b', 1));
+    await removeAll(app);
+  });
+  const app = await site.deploy(streamOf(MERGED), ONE);
+  await eventually(async () => (await storedOffsetOf(app, MERGED)) === EVENTS.length + 1);
+  assert.is(await rowsOf(await deploy(MERGED, at(23, 'a', 8))), 'a=14? b=2?');
+});
 
 t('a stream that begins at the end lacks nothing', async () => {
   await cutTopic();

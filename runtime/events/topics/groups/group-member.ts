@@ -56,7 +56,10 @@ interface GroupMemberOptions {
   readonly topic: string;
   /** See `Delivery`. Called once the member has a partition. */
   readonly topicId: () => string | undefined;
-  readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry' | 'seekOf' | 'keptBelowOf' | 'seeksBackOf'>;
+  readonly commits: Pick<
+    OffsetCommits,
+    'settle' | 'savePassed' | 'progress' | 'hurry' | 'seekOf' | 'keptBelowOf' | 'seeksBackOf'
+  >;
   readonly onProblem: (text: string) => void;
 }
 
@@ -253,6 +256,10 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     const committed = this.#commits.settle(this, offsets);
     this.#onSettled(offsets, committed);
     return committed;
+  }
+
+  savePassed(): Promise<void> {
+    return this.#commits.savePassed(this, this.partitions);
   }
 
   /** For a caller that awaits `settle` before it continues: see `CommitPace`. */

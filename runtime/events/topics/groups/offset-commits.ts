@@ -11,7 +11,6 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
 import {
-  type GroupPosition,
   joinRanges,
   type OffsetRange,
   type OffsetTracker,
@@ -68,6 +67,8 @@ export class OffsetCommits {
   /** Gives up transactions that hold an offset, by member: for when it leaves. */
   readonly #parts = new Map<OffsetHolder, Set<() => void>>();
   readonly #unsaved = new Set<number>();
+  /** The offset of each cursor's last commit. Its znode may lag behind a note. */
+  readonly #committedAt = new WeakMap<Cursor, number>();
   readonly #pace = new CommitPace();
   /** The round that will commit what is settled now; null: none is planned. */
   #nextRound: Promise<void> | null = null;
@@ -98,6 +99,18 @@ export class OffsetCommits {
       void this.#rounds.run(() => this.#pace.pause());
     }
     return this.#nextRound;
+  }
+
+  /** See `NotingSubscription.savePassed`. */
+  savePassed(member: OffsetHolder, partitions: readonly number[]): Promise<void> {
+    const hasPassed = (partition: number): boolean => {
+      const cursor = member.cursor(partition);
+      if (cursor === null || cursor.tracker.hasUnsettled) return false;
+      const offset = this.#committedAt.get(cursor) ?? this.#options.offsets.known(partition)?.committed.offset;
+      return cursor.tracker.position > (offset ?? 0);
+    };
+    const passed = partitions.filter(hasPassed);
+    return passed.length === 0 ? Promise.resolve() : this.settle(member, new Map(passed.map((one) => [one, []])));
   }
 
   /** See `Subscription.seekOf`. */
@@ -143,7 +156,7 @@ export class OffsetCommits {
     if (cursor === null) throw fenced(this.#options.group, partition);
     // Settled before, or delivered before a seek: their effects would be applied twice.
     if (!cursor.tracker.areOut(settled)) throw fenced(this.#options.group, partition);
-    return { partition, committed: this.#committedBy(member, cursor.tracker.placeWith(settled)), settled, cursor };
+    return { partition, committed: this.#committedBy(member, cursor, settled), settled, cursor };
   }
 
   /** @param end  releases the partitions' offsets */
@@ -241,7 +254,7 @@ export class OffsetCommits {
       throw error;
     }
     const cursor = member.cursor(partition);
-    return cursor === null ? null : this.#committedBy(member, cursor.tracker.placeWith());
+    return cursor === null ? null : this.#committedBy(member, cursor, []);
   }
 
   /** Reads the offset if it is unknown. @throws FencedError if another member has the partition, which is then revoked */
@@ -254,8 +267,10 @@ export class OffsetCommits {
     throw fenced(this.#options.group, partition);
   }
 
-  #committedBy(member: OffsetHolder, { offset, ahead }: GroupPosition): CommittedOffset {
+  #committedBy(member: OffsetHolder, cursor: Cursor, settled: readonly OffsetRange[]): CommittedOffset {
     const { generation, notes } = this.#options;
+    const { offset, ahead } = cursor.tracker.placeWith(settled);
+    this.#committedAt.set(cursor, offset);
     return { offset, ahead, member: member.name, generation: generation(), notesFrom: notes?.notesFrom };
   }
 }
