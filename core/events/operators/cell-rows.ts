@@ -227,8 +227,8 @@ export class TimedRows extends TimedFamily {
     const row = this.#rows.get(id);
     const known = row === undefined || ownMs > row.latestMs ? undefined : row.find(ownMs, rest);
     known?.set(value);
-    return (known ??
-      this.create(id, ownMs, rest, value, this.part.onDisk === 0 || row?.isWhole === true)) as Cell<Value>;
+    const isNew = this.part.onDisk === 0 || row?.isWhole === true;
+    return (known as Cell<Value> | undefined) ?? this.add(id, timeMs, rest, value, isNew);
   }
 
   claim(cell: Cell, name: string): boolean {

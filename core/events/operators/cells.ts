@@ -11,6 +11,8 @@
 import { shareNumbers } from '../../kit/shared-numbers.ts';
 import type { FirstKey, StateStore } from './state-store.ts';
 
+const NO_NAMES: readonly string[] = [];
+
 /** The bits of `Cell.flags`. */
 export const FLAGS = {
   /** The sorted keys have its name. */
@@ -99,16 +101,17 @@ export class Cell<Value = unknown> {
   }
 
   /**
-   * Call it before you change fields of its draft, or of an object in there. An undo restores them. No outlook may depend on them.
+   * Call it before you change fields of its draft, or of one or two objects in there. An undo restores them. No outlook may depend on them.
    * @param names  of an array, such as `'0'`
    */
-  beforeEdit(object: object, names: readonly string[]): void {
+  beforeEdit(object: object, names: readonly string[], other = object, otherNames = NO_NAMES): void {
     const { table } = this.family;
     const { journal } = table;
-    for (let at = 0; at < names.length; at += 1) {
-      const name = names[at] as string;
-      journal[table.journalEnd++] = object;
-      journal[table.journalEnd++] = (object as Record<string, unknown>)[name];
+    for (let at = 0; at < names.length + otherNames.length; at += 1) {
+      const owner = (at < names.length ? object : other) as Record<string, unknown>;
+      const name = (at < names.length ? names[at] : otherNames[at - names.length]) as string;
+      journal[table.journalEnd++] = owner;
+      journal[table.journalEnd++] = owner[name];
       journal[table.journalEnd++] = name;
     }
     this.flags |= FLAGS.unmeasured;

@@ -134,6 +134,8 @@ export function timeAt(name: string, position: number): number {
 /** A family whose cells have a time in their names. */
 export abstract class TimedFamily extends Family {
   override readonly spares: Cell[] = [];
+  /** All entries before this time are in memory. */
+  protected edgeMs = -Infinity;
   /** No deleted cell with a name is later. New cells usually are, so the family need not remember those. */
   #deletedUntilMs = -Infinity;
 
@@ -144,16 +146,19 @@ export abstract class TimedFamily extends Family {
   onForgotten(): void {}
 
   /** For a place at which it has no cell. @param isNew  false if the disk may have one */
-  protected create(row: string, timeMs: number, rest: string, value: unknown, isNew: boolean): Cell {
+  add<Value>(row: string, givenMs: number, rest: string, value: Value, isNew = false): Cell<Value> {
     const cell = this.spares.pop() ?? new Cell(this);
     cell.flags &= ~FLAGS.spare;
     cell.row = row;
-    cell.tail = '';
-    cell.timeMs = timeMs;
+    // The event's own number needs no new box.
+    cell.timeMs = givenMs;
+    if (!Number.isInteger(givenMs) || givenMs < FIRST_MS) cell.timeMs = Math.max(FIRST_MS, Math.round(givenMs));
     cell.rest = rest;
-    const isUnique = isNew && timeMs > this.#deletedUntilMs && timeMs <= END_OF_TIME_MS;
+    cell.tail = '';
+    const { timeMs } = cell;
+    const isUnique = (isNew || timeMs < this.edgeMs) && timeMs > this.#deletedUntilMs && timeMs <= END_OF_TIME_MS;
     const own = isUnique ? cell : (this.table.named(this.nameOf(cell)) ?? cell);
     this.table.change(own, value);
-    return own;
+    return own as Cell<Value>;
   }
 }

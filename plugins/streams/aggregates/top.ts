@@ -71,11 +71,12 @@ export function topOfWindow(max: number): Aggregate {
       const { sets, count } = state;
       const piece = PIECES.of(text);
       const leaders = state.leaders.length === Math.min(max, count) ? state.leaders : leadersOf(state, max, pieces);
-      const known = pieces.find<number>(sets[0], piece);
+      const set = String(sets[0]);
+      const known = pieces.rows.find<number>(set, piece, pieces.key);
       // Only sessions that have merged lately have several sets.
       const isNew = known === undefined && (sets.length === 1 || !pieces.isIn(sets, piece));
       const share = (known?.value ?? 0) + weight;
-      if (known === undefined) pieces.add(sets[0], piece, share);
+      if (known === undefined) pieces.rows.add(set, piece, share, pieces.key);
       else known.set(share);
       const total = sets.length === 1 ? share : totalOf(sets, piece, pieces);
       const next = total < (leaders[max - 1]?.[1] ?? 0) ? leaders : raised(leaders, text, total, max);

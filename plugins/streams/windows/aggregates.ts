@@ -13,7 +13,7 @@ import { LISTS_BYTES_MAX } from '../../../core/events/state/kept-values.ts';
 import { DISTINCT, distinctPiece } from './distinct.ts';
 import { percentile } from './percentile.ts';
 import type { AggregatePieces } from './pieces.ts';
-import type { Aggregate } from './spilling.ts';
+import type { Aggregate, Spilled } from './spilling.ts';
 import type { TimedValue } from './windows.ts';
 
 /** Stored layouts have this `max` in each rule that does not use it. Another would count as a change of the window. */
@@ -245,7 +245,10 @@ export function accumulate(
     }
     const part = partAt >= 0 ? timed.parts?.[partAt] : timed.part(rule.of);
     const value = convert === null ? part : convert(part, timed);
-    after[name] = value === undefined ? state : aggregate.add(state, value, timed, pieces);
+    if (value === undefined) after[name] = state;
+    else if (aggregate.addToSet !== undefined && (state as Partial<Spilled> | null)?.sets?.length === 1)
+      after[name] = aggregate.addToSet(state as never, value as never, pieces);
+    else after[name] = aggregate.add(state, value, timed, pieces);
   }
   return after;
 }

@@ -28,8 +28,10 @@ export const DISTINCT = spilling<string, Spilled>({
   begin: (sets) => ({ sets, count: 0 }),
   add(state, piece, pieces) {
     const { sets } = state;
-    if (sets.length === 1 ? pieces.find(sets[0], piece) : pieces.isIn(sets, piece)) return state;
-    pieces.add(sets[0], piece, 1);
+    const { rows, key } = pieces;
+    const set = String(sets[0]);
+    if (rows.find(set, piece, key) || (sets.length > 1 && pieces.isIn(sets, piece))) return state;
+    rows.add(set, piece, 1, key);
     return { sets, count: state.count + 1 };
   },
   // An exact count has to compare the sessions. It reads the smaller one, so a value is read again only when its session has doubled.

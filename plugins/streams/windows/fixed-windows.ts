@@ -25,6 +25,7 @@ import {
   type Added,
   type Closing,
   type InspectedWindow,
+  NONE,
   NOTHING_CLOSED,
   SEPARATOR,
   type Span,
@@ -128,12 +129,10 @@ export class FixedWindows implements Windows {
     const sum =
       drafts === null || cell?.draft === undefined
         ? accumulate(this.reader.rules, before?.sum ?? null, timed, pieces)
-        : drafts.add(cell, timed, pieces);
+        : drafts.add(cell, timed, pieces, this.reader.isEarly ? EARLY : NONE);
     const early = (before?.early ?? 0) + Number(this.reader.isEarly);
     if (cell !== undefined && sum === before?.sum) {
-      if (early === 0) return cell;
-      cell.beforeEdit(before, EARLY);
-      (before as { early: number }).early = early;
+      if (this.reader.isEarly) (before as { early: number }).early = early;
       return cell;
     }
     const entry: Entry = early === 0 ? { sum, revision: 0 } : { sum, revision: 0, early };

@@ -30,35 +30,30 @@ const SETS = NamedRows.opener(PIECE, '<row>\0<name>\0<tail>');
 export class AggregatePieces {
   key: string;
   readonly #state: StateStore;
-  /** Most windows have no pieces. */
-  #sets: NamedRows | undefined;
+  /** By the text of a set's id, and with the key as their tail. */
+  readonly rows: NamedRows;
 
   constructor(state: StateStore, key: string) {
     this.#state = state;
     this.key = key;
+    this.rows = opened(state, SETS);
   }
 
   /** A number is never used again, because the pieces of a released set may still be stored. */
   newSet(): number {
     const set = Number(this.#state.get(LAST_SET) ?? 0) + 1;
     this.#state.put(LAST_SET, set);
-    opened(this.#state, SETS).begin(String(set));
+    this.rows.begin(String(set));
     return set;
   }
 
   /** The cell of a piece that the set has. */
   find<Value>(set: SetId, piece: string): Cell<Value> | undefined {
-    this.#sets ??= opened(this.#state, SETS);
-    return this.#sets.find(String(set), piece, this.key);
+    return this.rows.find(String(set), piece, this.key);
   }
 
   isIn(sets: readonly SetId[], piece: string): boolean {
     return sets.some((set) => this.find(set, piece) !== undefined);
-  }
-
-  /** Only for a piece that `find` has just missed. */
-  add(set: SetId, piece: string, value: unknown): void {
-    this.#sets?.add(String(set), piece, value, this.key);
   }
 
   get(set: SetId, piece: string): unknown {
@@ -66,7 +61,7 @@ export class AggregatePieces {
   }
 
   put(set: SetId, piece: string, value: unknown): void {
-    opened(this.#state, SETS).put(String(set), piece, value, this.key);
+    this.rows.put(String(set), piece, value, this.key);
   }
 
   *namesIn(set: SetId): Iterable<string> {

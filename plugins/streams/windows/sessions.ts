@@ -139,8 +139,7 @@ export class SessionWindows implements Windows {
     const before = cell.value as Session;
     const lastMs = Math.max(timed.timeMs, before.lastMs);
     if (drafts !== null && cell.draft !== undefined) {
-      drafts.add(cell, timed, pieces);
-      cell.beforeEdit(before, LAST);
+      drafts.add(cell, timed, pieces, LAST);
       (before as { lastMs: number }).lastMs = lastMs;
       return lastMs;
     }

@@ -5,6 +5,8 @@ import { type AggregatePieces, hasSets, type Sets } from './pieces.ts';
 export interface Aggregate {
   /** @param before  null at first */
   add(before: unknown, value: unknown, timed: { readonly timeMs: number }, pieces: AggregatePieces): unknown;
+  /** The same for a state with one set, as nearly all that have spilled are. */
+  addToSet?(before: never, value: never, pieces: AggregatePieces): unknown;
   merge(a: unknown, b: unknown, pieces: AggregatePieces): unknown;
   result(state: unknown, pieces: AggregatePieces): unknown;
   /** At least the length of the JSON of its result. Only for an aggregate that can say so without walking its whole state. */
@@ -49,16 +51,14 @@ export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, 
   return {
     add(before, given, _timed, pieces) {
       const value = given as Value;
-      if ((before as Partial<State> | null)?.sets !== undefined) {
-        const after = rules.add(before as State, value, pieces);
-        return after.sets.length === 1 ? after : compacted(after, pieces);
-      }
+      if (isSpilled(before)) return compacted(rules.add(before, value, pieces), pieces);
       const listed = listOf(before);
       if (rules.isUnique && listed.includes(value)) return before;
       return listed.length < LISTED_MAX
         ? { listed: listed.toSpliced(listed.length, 0, value) }
         : addAll(before, [value], pieces);
     },
+    addToSet: rules.add,
     merge(a, b, pieces) {
       if (!isSpilled(b)) return addAll(a, listOf(b), pieces);
       if (!isSpilled(a)) return addAll(b, listOf(a), pieces);

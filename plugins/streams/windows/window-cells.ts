@@ -27,7 +27,7 @@ export class WindowCells {
   /** Those of sessions, once they are needed. */
   sessions: unknown;
   readonly part: TablePart;
-  /** It is still quiet for the owner that has asked last while its part has this count of `plainChanges`. */
+  /** It is still quiet for a step, which is its only owner, while its part has this count of `plainChanges`. */
   quietAt = -1;
   readonly #options: Cell;
   readonly #change: Cell;

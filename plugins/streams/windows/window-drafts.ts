@@ -27,10 +27,15 @@ export class WindowDrafts {
     this.#fits = fits;
   }
 
-  /** Like `accumulate`, for a cell with a draft. @returns the draft's own accumulator if it has changed that */
-  add(cell: Cell<StoredWindow>, timed: TimedValue, pieces: AggregatePieces): Accumulator {
-    const sum = (cell.value as StoredWindow).sum as Record<string, unknown>;
-    cell.beforeEdit(sum, this.#names);
+  /**
+   * Like `accumulate`, for a cell with a draft.
+   * @param fields  the others of its entry that the caller will change
+   * @returns the draft's own accumulator if it has changed that
+   */
+  add(cell: Cell<StoredWindow>, timed: TimedValue, pieces: AggregatePieces, fields: readonly string[]): Accumulator {
+    const window = cell.value as StoredWindow;
+    const sum = window.sum as Record<string, unknown>;
+    cell.beforeEdit(sum, this.#names, window, fields);
     if (this.#fits === null) return accumulate(this.#rules, sum, timed, pieces, sum);
     const next = accumulate(this.#rules, sum, timed, pieces, this.#next);
     if (!this.#fits(cell, next)) return { ...next };

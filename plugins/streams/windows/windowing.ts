@@ -13,23 +13,14 @@ import {
   type TickScope,
   warnOnce,
 } from 'threadkeeper/plugin';
-import { type Cell, opened } from '../../../core/events/operators/cells.ts';
-import { pinnedClock, raiseClock, type StepClock } from '../../../core/events/operators/pinned-clock.ts';
+import { opened } from '../../../core/events/operators/cells.ts';
+import { pinnedClock, type StepClock } from '../../../core/events/operators/pinned-clock.ts';
 import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
 import type { Holds } from '../../../core/events/operators/timed-operator.ts';
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { hasPieces } from './aggregates.ts';
-import {
-  CHANGE_ENTRY,
-  type Change,
-  changeIn,
-  dividesAnew,
-  type Layout,
-  nextChange,
-  type Reader,
-  type StoredWindow,
-} from './changes.ts';
+import { CHANGE_ENTRY, type Change, changeIn, dividesAnew, type Layout, nextChange, type Reader } from './changes.ts';
 import {
   ClosedWindows,
   deleteClosed,
@@ -51,7 +42,6 @@ import { groupOfPiece, sweep } from './pieces.ts';
 import { itemOf } from './results.ts';
 import { ENDS, groupOfSession, releaseSession } from './sessions.ts';
 import { earlyResultOf, type WindowCells, type Windows, windowCells } from './window-cells.ts';
-import type { WindowDrafts } from './window-drafts.ts';
 import { JUST_COUNTED, type TimedValue, type WindowPlace, type WindowResult } from './windows.ts';
 
 /** About as many entries fit into one transaction. */
@@ -105,12 +95,12 @@ export class Windowing {
   readonly timed: TimedWindows;
   /** For a partition without a change. */
   readonly reader: Reader;
+  readonly steady: Windows;
+  readonly checkPartition: ReturnType<typeof partitionCheck> | null;
   readonly #layout: Layout;
   readonly #clock: StepClock;
   readonly #definition: StateDefinition<LayoutOptions>;
   readonly #windowsIn: (change: Change | null) => Windows;
-  readonly #steady: Windows;
-  readonly #checkPartition: ReturnType<typeof partitionCheck> | null;
   readonly #storesPieces: boolean;
   readonly #sweepMax: number;
   readonly #isStep: boolean;
@@ -129,28 +119,14 @@ export class Windowing {
     this.#isStep = keeping !== undefined;
     this.#kept = keeping ? closedWindowsOf(layout, keeping, context) : null;
     this.#windowsIn = windowsUnder(layout, this.#kept);
-    this.#steady = this.#windowsIn(null);
-    this.reader = this.#steady.reader;
+    this.steady = this.#windowsIn(null);
+    this.reader = this.steady.reader;
     warnOfOverlap(layout, log);
-    this.#checkPartition = isMerged ? null : partitionCheck(log, by ?? 'key', SPLIT_KEY);
+    this.checkPartition = isMerged ? null : partitionCheck(log, by ?? 'key', SPLIT_KEY);
     this.#storesPieces = hasPieces(layout.aggregates);
     // An event deletes more pieces than it can add, so a backlog frees them too.
     this.#sweepMax = DUE_MAX + (this.#storesPieces ? 3 * overlapOf(layout) * Object.keys(layout.aggregates).length : 0);
     this.timed = timedWindows(this.#clock, layout, holds === 'pinned' ? 'watermark' : holds);
-  }
-
-  /** For a step. Like `add`, if `Windows.addUsual` is all there is to do. Otherwise it returns null, and `add` has to follow. */
-  addUsual(
-    cells: WindowCells,
-    value: TimedValue,
-    scope: OperatorScope & { watermarkMs: number },
-    drafts: WindowDrafts,
-  ): Cell<StoredWindow> | null {
-    // A step's state has no other owner.
-    if (this.#layout.lateMs > 0 || (cells.quietAt !== cells.part.plainChanges && !cells.isQuietFor(this))) return null;
-    const watermarkMs = raiseClock(cells.clock, value.timeMs, scope.watermarkMs, scope.watermarkMs, scope.nowMs);
-    this.#checkPartition?.(value.key, scope.partition);
-    return this.#steady.addUsual(cells, value, watermarkMs, drafts);
   }
 
   /** Null if the value is too early. @param keyMs  a time that its key has reached, which may be ahead of the clock */
@@ -158,12 +134,12 @@ export class Windowing {
     const { key, timeMs } = value;
     const cells = opened(state, windowCells);
     const change = cells.isSteadyFor(this) ? null : this.#recordOptions(state, cells);
-    const windows = change === null ? this.#steady : this.#windowsIn(change);
+    const windows = change === null ? this.steady : this.#windowsIn(change);
     // An event never moves the watermark past its own windows.
     const watermarkMs = this.#clock.observeValue(state, timeMs, nowMs, value.isFilled === true);
     if (watermarkMs === null) return null;
     const finalMs = this.timed.holds === 'final' ? this.#clock.finalMs({ state, nowMs }) : watermarkMs;
-    this.#checkPartition?.(key, partition);
+    this.checkPartition?.(key, partition);
     // Closing first makes room in a full state. But an event behind the watermark may belong to a window that is due.
     const closedFirst = timeMs >= watermarkMs ? windows.close(cells, watermarkMs, finalMs) : null;
     if ((this.#storesPieces || change !== null) && cells.hasReleasedSets) sweep(state, this.#sweepMax);
@@ -191,7 +167,7 @@ export class Windowing {
     const cells = opened(state, windowCells);
     // A partition without events stores nothing.
     const isRecorded = cells.isSteadyFor(this) || this.#clock.progress(state) === null;
-    const windows = isRecorded ? this.#steady : this.#windowsIn(this.#recordOptions(state, cells));
+    const windows = isRecorded ? this.steady : this.#windowsIn(this.#recordOptions(state, cells));
     const watermarkMs = this.#clock.atTick(scope);
     const finalMs = this.timed.holds === 'final' ? this.#clock.finalMs(scope) : watermarkMs;
     const { closed, reachedMs, hasMore } = windows.close(cells, watermarkMs, finalMs);
