@@ -20,30 +20,24 @@ export function entryBytes(key: string, value: unknown): number {
 
 /** An estimate of the memory that a value takes. */
 export function bytesOf(value: unknown): number {
-  const bytes = bytesAt(value, 0);
+  const bytes = bytesOfAll([value], 0) - BYTES.slot;
   return bytes === Infinity ? BYTES.header * DEPTH_MAX : bytes;
 }
 
-/** Infinity ends the walk, which would go round a cycle on every path. */
-function bytesAt(value: unknown, depth: number): number {
-  if (typeof value === 'string') return BYTES.boxed + value.length;
-  if (typeof value === 'number') return (value | 0) === value ? 0 : BYTES.boxed;
-  if (typeof value !== 'object' || value === null) return 0;
-  if (depth === DEPTH_MAX) return Infinity;
-  let bytes = BYTES.header;
-  if (Array.isArray(value)) {
-    for (let at = 0; at < value.length && bytes < Infinity; at += 1)
-      bytes += BYTES.slot + bytesAt(value[at], depth + 1);
-    return bytes + BYTES.header;
-  }
-  if (!isPlain(value)) {
-    if (ArrayBuffer.isView(value)) return bytes + value.byteLength;
-    if (value instanceof Set || value instanceof Map)
-      return BYTES.collectionEntry * value.size + bytesAt([...value], depth + 1);
-  }
-  for (const name in value) {
-    bytes += BYTES.slot + bytesAt((value as Record<string, unknown>)[name], depth + 1);
-    if (bytes === Infinity) break;
+/** With their slots. Infinity ends the walk, which would go round a cycle on every path. */
+function bytesOfAll(values: readonly unknown[], depth: number): number {
+  let bytes = BYTES.slot * values.length;
+  for (let at = 0; at < values.length && bytes < Infinity; at += 1) {
+    const value = values[at];
+    if (typeof value === 'string') bytes += BYTES.boxed + value.length;
+    else if (typeof value === 'number') bytes += (value | 0) === value ? 0 : BYTES.boxed;
+    else if (typeof value !== 'object' || value === null) continue;
+    else if (depth === DEPTH_MAX) return Infinity;
+    else if (Array.isArray(value)) bytes += 2 * BYTES.header + bytesOfAll(value, depth + 1);
+    else if (ArrayBuffer.isView(value)) bytes += BYTES.header + value.byteLength;
+    else if (value instanceof Set || value instanceof Map)
+      bytes += BYTES.collectionEntry * value.size + 2 * BYTES.header + bytesOfAll([...value], depth + 1);
+    else bytes += BYTES.header + bytesOfAll(Object.values(value), depth + 1);
   }
   return bytes;
 }

@@ -51,7 +51,8 @@ function costIn(size: number, { build, keyOf }: Costed) {
   const table = new StateTable();
   const state = partOfState(table, 'step\0');
   const add = (at: number): void => {
-    const node: StepNode = unchecked({ state, partition: 0, nowMs: 0, watermarkMs: at, runningMs: 0, result() {} });
+    const links = { result() {}, repeat() {}, isErased: () => false };
+    const node: StepNode = unchecked({ state, partition: 0, nowMs: 0, watermarkMs: at, runningMs: 0, ...links });
     step.push(ownItem(CONTEXT, 'value', { value: at, key: keyOf(at, size), timeMs: at, id: `${at}` }), node, 0);
     while ((step.outlook?.(state)?.dueMs ?? Infinity) <= at) step.takeDue?.(node);
   };

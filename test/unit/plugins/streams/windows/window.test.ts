@@ -1,4 +1,4 @@
-import { NO_STATE } from '../../../../../core/events/operators/state-table.ts';
+import { StateTable } from '../../../../../core/events/operators/state-table.ts';
 import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import window from '../../../../../plugins/operators/window.ts';
@@ -177,7 +177,7 @@ windows('take gives a part of the extreme event, whatever the order of arrival',
 windows('an open window keeps its extreme value if a deploy adds or removes take', () => {
   const rules = (take: string | null) => ({ top: { by: 'max', of: 'data', take, max: 1, p: null } }) as const;
   const partsOf = (data: number) => (name: string) => (name === 'id' ? `e${data}` : data);
-  const pieces = new AggregatePieces(NO_STATE, '');
+  const pieces = new AggregatePieces(new StateTable(), '');
   const add = (take: string | null, sum: Accumulator | null, value: number, timeMs: number) =>
     accumulate(listOf(rules(take)), sum, { key: '', timeMs, id: '', part: partsOf(value) }, pieces);
   const result = (before: string | null, after: string | null, value: number) =>
