@@ -2,7 +2,7 @@
  * Writes the records of a pipeline's state topic straight into the batch of their commit, without an event for each. The bytes are the
  * same as those of their events: short-entry.ts has the form of an entry, and kafka-binding.ts that of a text.
  *
- * Such a commit is never split (E390), so it is encoded before it is queued, and gets its producer when it is sent.
+ * They are encoded before they are queued, so their exact size is known, and the batch gets its producer when it is sent.
  */
 
 import { BatchBuffer, type OpenBatch } from '../batch-bytes/batch-buffer.ts';
@@ -16,7 +16,7 @@ import { SHORT_LEAD } from './header-writer.ts';
 export interface OwnRecords {
   readonly count: number;
   writeTo(writer: OwnRecordWriter): void;
-  /** For a transaction, a broker, or an observer of the topic. */
+  /** For a broker, an observer of the topic, or more than one batch takes. */
   events(): readonly CloudEvent[];
 }
 

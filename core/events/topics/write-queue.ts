@@ -25,7 +25,7 @@ export interface QueueItem {
   /** If null, the queue assigns its sequence and may merge it with other items. */
   readonly stamp: ProducerStamp | null;
   /** Set if its events are a batch already, which no other item can join. */
-  readonly encoded?: OpenBatch;
+  readonly encoded?: OpenBatch | undefined;
 }
 
 export interface WriteBatch<Item> {

@@ -15,7 +15,12 @@ export interface AppendingPropagator extends Propagator {
   append?(lists: readonly OwnRecords[]): Promise<void> | null;
   /** `joined` belongs to the function, so that no event bypasses a plugin that wraps `publish`. */
   publish: Propagator['publish'] & { readonly joined?: PublishJoined };
+  /** The same goes for `own`. */
+  prepare?: NonNullable<Propagator['prepare']> & { readonly own?: PrepareOwn };
 }
+
+/** Prepares the records as one batch. Returns null, and writes nothing, if they cannot be one. */
+type PrepareOwn = (lists: readonly OwnRecords[], signal: AbortSignal) => Promise<TransactionPart> | null;
 
 /** Publishes the events of several callers, one of each. Returns false, and writes nothing, if each needs a publish of its own. */
 type PublishJoined = (events: readonly CloudEvent[], signal: AbortSignal, outcomes: JoinedOutcomes) => boolean;

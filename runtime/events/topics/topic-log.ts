@@ -10,6 +10,7 @@
  * `PublishRefusedError` names. A prepared part becomes visible as a whole together with the znodes of its transaction, or never.
  */
 
+import type { OpenBatch } from '../../../core/events/batch-bytes/batch-buffer.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
 import { ForgottenIds } from '../../../core/events/notices/forgotten-ids.ts';
@@ -61,6 +62,8 @@ interface Share {
   readonly partition: Partition;
   readonly events: readonly CloudEvent[];
   readonly bytes: number;
+  /** In place of the events. */
+  readonly encoded?: OpenBatch;
   /** Absent without deduplication. */
   readonly admission?: Admission;
   readonly timesMs?: readonly number[];
@@ -260,25 +263,29 @@ export class TopicLog implements Propagator {
 
   /** @internal See `AppendingPropagator`. Like `prepare`, it finishes work, so it waits for no space. */
   append(lists: readonly OwnRecords[]): Promise<void> | null {
+    const share = this.#beginOwn(lists);
+    if (share === null) return null;
+    return this.#publishShares([share]).then((refused) => {
+      this.#endWrite(share.bytes);
+      for (const failure of refused.values()) throw failure;
+    });
+  }
+
+  /** @internal See `AppendingPropagator`. */
+  prepareOwn(lists: readonly OwnRecords[], signal: AbortSignal): Promise<TransactionPart> | null {
+    const share = signal.aborted ? null : this.#beginOwn(lists);
+    return share && this.#hold([share], share.bytes, signal);
+  }
+
+  /** Encodes the records, and counts their write. Null if they cannot be one batch now. */
+  #beginOwn(lists: readonly OwnRecords[]): Share | null {
     if (this.partitions.length > 1 || this.#looksForRepetitions || this.#paused !== null) return null;
     const partition = this.partition(0);
     const encoded = partition.encode(lists);
     if (encoded === null || encoded.bytes.length > SHARE_BYTES) return null;
-    const [bytes, count] = [encoded.bytes.length, encoded.recordCount];
-    this.#options.budget.claim(bytes);
+    this.#options.budget.claim(encoded.bytes.length);
     this.#writes += 1;
-    return new Promise((resolve, reject) => {
-      const onWritten = (): void => {
-        this.#published += count;
-        this.#endWrite(bytes);
-        resolve();
-      };
-      const onRefused = (error: Error): void => {
-        this.#endWrite(bytes);
-        reject(error);
-      };
-      partition.enqueue({ events: [], encoded, bytes, count, stamp: null, resolve: onWritten, reject: onRefused });
-    });
+    return { partition, events: [], encoded, bytes: encoded.bytes.length };
   }
 
   /** Like `prepare`, but for a copy: the caller chooses the partitions, and there is no deduplication. */
@@ -365,9 +372,9 @@ export class TopicLog implements Propagator {
   }
 
   /** Passes the outcome of a share on to publishes that repeat its events. */
-  #conclude({ partition, events, admission }: Share, failure: Error | null): void {
+  #conclude({ partition, events, encoded, admission }: Share, failure: Error | null): void {
     if (failure === null) {
-      this.#published += events.length;
+      this.#published += encoded?.recordCount ?? events.length;
       admission?.fate.settle();
     } else if (admission !== undefined) this.#duplicatesOf(partition).withdraw(admission, failure);
   }
@@ -468,13 +475,15 @@ class ShareItem implements ProduceItem {
   readonly events: readonly CloudEvent[];
   readonly bytes: number;
   readonly count: number;
+  readonly encoded: OpenBatch | undefined;
   readonly #share: Share;
   readonly #end: (share: Share, failure: Error | null) => void;
 
   constructor(share: Share, end: (share: Share, failure: Error | null) => void) {
     this.events = share.events;
     this.bytes = share.bytes;
-    this.count = share.events.length;
+    this.encoded = share.encoded;
+    this.count = share.encoded?.recordCount ?? share.events.length;
     this.#share = share;
     this.#end = end;
   }

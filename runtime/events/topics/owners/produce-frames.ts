@@ -30,35 +30,36 @@ export interface ProduceAnswer {
 }
 
 /** No client id, no tags, no transactional id, the acks of all replicas, no timeout, and one topic. */
-const AFTER_ID = Uint8Array.of(0, 0, 0, 0, 0xff, 0xff, 0, 0, 0, 0, 2);
-/** Those of the topic, and of the request. */
-const LAST_TAGS = Uint8Array.of(0, 0);
+const AFTER_ID = Buffer.of(0, 0, 0, 0, 0xff, 0xff, 0, 0, 0, 0, 2);
+/** Beside the topic's name and the records. */
+const REQUEST_BYTES_MAX = { head: 32, batch: 10 };
 /** Where a response has the name of its topic, how long an answer without errors is, and what follows the last. */
 const RESPONSE_BYTES = { head: 6, answer: 33, tail: 6 };
 /** The lengths below this take one byte. */
 const ONE_BYTE = 0x7f;
 
 export function writeProduce(writer: JuteWriter, id: number, topic: string, batches: readonly PartitionBatch[]): void {
-  const name = Buffer.from(topic);
-  writer.writeInt((produce.key << 16) | PRODUCE_VERSION);
-  writer.writeInt(id);
-  writer.writeBytes(AFTER_ID);
-  writeLength(writer, name.length);
-  writer.writeBytes(name);
-  writeLength(writer, batches.length);
+  const start = writer.length;
+  let size = REQUEST_BYTES_MAX.head + 3 * topic.length;
+  for (const { records } of batches) size += REQUEST_BYTES_MAX.batch + records.length;
+  writer.reserve(size);
+  const bytes = writer.view(start);
+  let at = bytes.writeInt32BE(id, bytes.writeInt16BE(PRODUCE_VERSION, bytes.writeInt16BE(produce.key)));
+  at = putLength(bytes, at + AFTER_ID.copy(bytes, at), Buffer.byteLength(topic));
+  at = putLength(bytes, at + bytes.write(topic, at), batches.length);
   for (const { index, records } of batches) {
-    writer.writeInt(index);
-    writeLength(writer, records.length);
-    writer.writeBytes(records);
-    writer.writeByte(0);
+    at = putLength(bytes, bytes.writeInt32BE(index, at), records.length);
+    at = bytes.writeUInt8(0, at + records.copy(bytes, at));
   }
-  writer.writeBytes(LAST_TAGS);
+  // The tags of the topic, and of the request.
+  writer.length = start + bytes.writeUInt16BE(0, at);
 }
 
-function writeLength(writer: JuteWriter, length: number): void {
-  let rest = length + 1;
-  for (; rest > 0x7f; rest >>>= 7) writer.writeByte((rest & 0x7f) | 0x80);
-  writer.writeByte(rest);
+function putLength(bytes: Buffer, start: number, length: number): number {
+  let [at, rest] = [start, length + 1];
+  for (; rest > 0x7f; rest >>>= 7) bytes[at++] = (rest & 0x7f) | 0x80;
+  bytes[at] = rest;
+  return at + 1;
 }
 
 /** A response with a message, or with long lists, is left to the table. */

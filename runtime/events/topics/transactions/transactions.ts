@@ -28,7 +28,9 @@ export interface TransactionsOptions {
 }
 
 /** Events for one partition, small enough for one batch. */
-export type PartPiece = Pick<ProduceItem, 'events' | 'bytes' | 'timesMs'> & { readonly partition: Partition };
+export type PartPiece = Pick<ProduceItem, 'events' | 'encoded' | 'bytes' | 'timesMs'> & {
+  readonly partition: Partition;
+};
 
 export class Transactions {
   readonly #options: TransactionsOptions;
@@ -167,16 +169,18 @@ async function writePieces(slot: Slot, pieces: readonly PartPiece[]): Promise<re
   const { producerId, epoch: producerEpoch } = slot;
   const sequences = new Map<Partition, number>();
   return await Promise.all(
-    pieces.map(({ partition, events, bytes, timesMs }) => {
+    pieces.map(({ partition, events, encoded, bytes, timesMs }) => {
+      const count = encoded?.recordCount ?? events.length;
       const baseSequence = sequences.get(partition) ?? 0;
-      sequences.set(partition, baseSequence + events.length);
+      sequences.set(partition, baseSequence + count);
       const stamp: ProducerStamp = { producerId, producerEpoch, baseSequence, isTransactional: true };
       return new Promise<WrittenPiece>((resolve) => {
         partition.enqueue({
           events,
           bytes,
           timesMs,
-          count: events.length,
+          encoded,
+          count,
           stamp,
           resolve: (place) => resolve({ partition, place, error: null }),
           reject: (error) => resolve({ partition, place: null, error }),

@@ -25,6 +25,7 @@ interface PreparingTopic {
   prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart>;
   readonly canAppend?: boolean;
   append?(lists: readonly OwnRecords[]): Promise<void> | null;
+  prepareOwn?(lists: readonly OwnRecords[], signal: AbortSignal): Promise<TransactionPart> | null;
 }
 
 export interface TopicEvents {
@@ -64,18 +65,29 @@ export async function openPart({ writes, subscription, fence = null, signal }: P
   const { publishes, settles, guards = [], isCurrent } = writes;
   rejectDuplicates(settles);
   try {
-    const topics = byTopic(publishes);
-    const state = topics.find((one) => isState(one, subscription));
+    const { state = [], others = [] } = Object.groupBy(publishes, (one) =>
+      isState(one, subscription) ? 'state' : 'others',
+    );
+    const stateTopic = state[0]?.topic;
     // A transaction has position notes too, in case the ensemble loses its offsets.
-    const held = state && (await subscription?.positions?.hold(settles, guards));
+    const held = stateTopic && (await subscription?.positions?.hold(settles, guards));
     if (held) parts.push(held);
-    const prepare = async (some: readonly TopicEvents[]): Promise<void> => {
-      for (const { topic, events } of some) parts.push(await topic.prepare(events, signal));
+    const prepareOthers = async (): Promise<void> => {
+      for (const { topic, events } of byTopic(others)) parts.push(await topic.prepare(events, signal));
     };
-    const outcomes = await Promise.allSettled([
-      prepare(topics.filter((one) => one !== state)),
-      prepare(state && held ? [{ ...state, events: withNotes(state, held) }] : []),
-    ]);
+    const prepareState = async (): Promise<void> => {
+      if (!stateTopic || !held) return;
+      const all = withNotes(state, held);
+      const direct = stateTopic.prepareOwn?.(all.map(recordsOf), signal);
+      parts.push(
+        await (direct ??
+          stateTopic.prepare(
+            all.flatMap(({ events }) => events),
+            signal,
+          )),
+      );
+    };
+    const outcomes = await Promise.allSettled([prepareOthers(), prepareState()]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
     if (!held && settles.length + guards.length > 0 && subscription?.isTransactional === true) {
       parts.push(await subscription.progress(settles, guards));
@@ -106,9 +118,7 @@ export async function commitBatch({ writes, subscription, signal }: PartRequest)
   try {
     signal.throwIfAborted();
     if (isCurrent?.() === false) throw new FencedError('a partition has moved');
-    const lists = publishes.map((one) => one.records ?? eventRecords(one.events));
-    // The notes come first, as in `withNotes`.
-    const committing = held.commitBy(() => state.append?.([eventRecords(held.notes()), ...lists]) ?? null);
+    const committing = held.commitBy(() => state.append?.(withNotes(publishes, held).map(recordsOf)) ?? null);
     if (committing !== null) await raceAbort(committing, signal);
     return committing !== null;
   } finally {
@@ -117,8 +127,12 @@ export async function commitBatch({ writes, subscription, signal }: PartRequest)
 }
 
 /** Notes come first: a store of keys recognizes its topic by the last record, and an erase has to be able to remove that. */
-function withNotes({ events }: TopicEvents, held: HeldOffsets): readonly CloudEvent[] {
-  return [...held.notes(), ...events];
+function withNotes(state: readonly TopicEvents[], held: HeldOffsets): readonly Omit<TopicEvents, 'topic'>[] {
+  return [{ events: held.notes() }, ...state];
+}
+
+function recordsOf(some: Omit<TopicEvents, 'topic'>): OwnRecords {
+  return some.records ?? eventRecords(some.events);
 }
 
 /** Both lists, the part's first. Both may create the same missing parents, so duplicates are removed. */
