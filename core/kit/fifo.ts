@@ -7,15 +7,14 @@
 const COMPACT_AT = 1024;
 
 export class Fifo<Item> {
+  /** Only read it. */
+  size = 0;
   #items: (Item | undefined)[] = [];
   #head = 0;
 
-  get size(): number {
-    return this.#items.length - this.#head;
-  }
-
   push(item: Item): void {
     this.#items.push(item);
+    this.size += 1;
   }
 
   /** The oldest item, or the one `place` positions after it. */
@@ -28,6 +27,7 @@ export class Fifo<Item> {
     if (item === undefined) return undefined;
     this.#items[this.#head] = undefined;
     this.#head += 1;
+    this.size -= 1;
     if (this.#head === this.#items.length) {
       this.#items = [];
       this.#head = 0;
@@ -51,6 +51,7 @@ export class Fifo<Item> {
     const items = [...this.items()];
     this.#items = [];
     this.#head = 0;
+    this.size = 0;
     return items;
   }
 }

@@ -186,7 +186,7 @@ class Account implements WorkAccount {
   }
 
   set bytes(bytes: number) {
-    if (this.#isClosed) return;
+    if (this.#isClosed || (bytes === 0 && this.#bytes === 0)) return;
     const budget = this.#budget;
     budget.busyAccounts += Math.sign(bytes) - Math.sign(this.#bytes);
     budget.workBytes += bytes - this.#bytes;

@@ -131,8 +131,8 @@ export class TablePart {
   changes = 0;
   /** Those of them by which a timer has got another oldest entry, or a plain cell has come or gone. */
   headChanges = 0;
-  /** Counts the changes of its plain cells by name, and their undos. */
-  plainChanges = 0;
+  /** Counts the changes that have come by a name, by a restore or by an undo. */
+  namedChanges = 0;
   /** Each has a prefix of its own. */
   readonly families: Family[] = [];
   plain: PlainCells | null = null;

@@ -11,9 +11,9 @@ export class UnsavedCells {
   /** The earlier ones are taken. */
   #at = 0;
 
-  set(cell: Cell, value: unknown): void {
+  /** Only for a cell that it lacks. */
+  add(cell: Cell, value: unknown): void {
     cell.committed = value;
-    if ((cell.flags & FLAGS.unsaved) !== 0) return;
     if (this.#cells.length > 2 * this.size + SLACK) this.#compact();
     cell.flags |= FLAGS.unsaved;
     this.#cells.push(cell);

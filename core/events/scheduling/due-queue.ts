@@ -14,7 +14,9 @@ export interface DueItem {
 }
 
 export class DueQueue<Item extends DueItem> {
-  #heap: Item[] = [];
+  readonly #heap: Item[] = [];
+  /** All items, in no particular order. Don't change the queue while you use them. */
+  readonly items: readonly Item[] = this.#heap;
   #order = 0;
 
   get size(): number {
@@ -24,11 +26,6 @@ export class DueQueue<Item extends DueItem> {
   /** The item that is due first. */
   get first(): Item | undefined {
     return this.#heap[0];
-  }
-
-  /** All items, in no particular order. Don't change the queue while you use them. */
-  get items(): readonly Item[] {
-    return this.#heap;
   }
 
   /** Adds the item, or moves it if it is in the queue. */

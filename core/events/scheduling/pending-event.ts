@@ -109,6 +109,9 @@ for (const status of STATUSES) {
   for (const [input, to] of Object.entries(TRANSITIONS[status])) ROWS[status].next.set(input, ROWS[to]);
 }
 
+/** Each start asks for the sum of these. */
+const [RUNNING, STALE, REVOKED] = [ROWS.running.number, ROWS.stale.number, ROWS.revoked.number];
+
 /** Backoffs that double reach a long one before they add up to this. Others may stay short for ever. */
 const BACKOFFS_MS_MAX = 3000;
 
@@ -117,8 +120,9 @@ export class PendingEvent implements DueItem {
   readonly kind: WorkKind;
   /** How many events it stands for. */
   count: number;
-  /** Only `StatusCounts.move` changes it. */
+  /** Only `StatusCounts.move` changes these two. */
   row = ROWS.new;
+  status: Status = 'new';
   /** The number of its current or next attempt, starting at 1. */
   attempt = 1;
   /** Its last failure. Null if it has not failed in this process. */
@@ -170,10 +174,6 @@ export class PendingEvent implements DueItem {
 
   get isRange(): boolean {
     return this.#delivery instanceof EventRange;
-  }
-
-  get status(): Status {
-    return this.row.status;
   }
 
   get delivery(): Delivery {
@@ -232,8 +232,9 @@ export function eventCount(all: readonly PendingEvent[]): number {
 class Tally {
   readonly byRow = new Float64Array(STATUSES.length);
 
-  add({ number }: Row, more: number): void {
-    this.byRow[number] = (this.byRow[number] ?? 0) + more;
+  move(from: Row, to: Row, count: number): void {
+    (this.byRow[from.number] as number) -= count;
+    (this.byRow[to.number] as number) += count;
   }
 }
 for (const { status, number } of Object.values(ROWS)) {
@@ -265,20 +266,14 @@ export class StatusCounts {
     const to = from.next.get(input);
     if (to === undefined) throw this.#violation({ from: from.status, input });
     event.row = to;
-    const { count } = event;
-    this.events.add(from, -count);
-    this.events.add(to, count);
-    if (event.hasCredit) {
-      this.withCredit.add(from, -count);
-      this.withCredit.add(to, count);
-    } else if (to === ROWS.done) this.#countStored(event, -1);
+    event.status = to.status;
+    this.events.move(from, to, event.count);
+    if (event.hasCredit) this.withCredit.move(from, to, event.count);
+    else if (to === ROWS.done) this.#countStored(event, -1);
   }
 
   store(event: PendingEvent, stored: StoredEvent): void {
-    if (event.hasCredit) {
-      this.withCredit.add(event.row, -1);
-      this.withCredit.add(ROWS.new, 1);
-    }
+    if (event.hasCredit) this.withCredit.move(event.row, ROWS.new, 1);
     this.#countStored(event, -1);
     event.stored = stored;
     this.#countStored(event, 1);
@@ -307,7 +302,8 @@ export class StatusCounts {
 
   /** Counts the events that keep their keys busy: those that run, and those whose results will be discarded. */
   get active(): number {
-    return this.events.running + this.events.stale + this.events.revoked;
+    const { byRow } = this.events;
+    return (byRow[RUNNING] as number) + (byRow[STALE] as number) + (byRow[REVOKED] as number);
   }
 
   /** Counts the events that the runner or the committer has. */

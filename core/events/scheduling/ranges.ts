@@ -115,6 +115,7 @@ export function viewsOf(pending: PendingEvent): readonly PendingEvent[] {
 function partOf(range: PendingEvent, delivery: Delivery): PendingEvent {
   const part = new PendingEvent(range.partition, delivery);
   part.row = range.row;
+  part.status = range.status;
   part.expiresAtMs = null;
   part.joinedMs = range.joinedMs;
   part.started = range.started;

@@ -310,7 +310,7 @@ export class Scheduler {
   wake(now: Instant): void {
     this.#followClock(now);
     this.#fair?.wake(now.elapsedMs);
-    while (!this.#isDueHeldUp) {
+    while (this.#due.items.length > 0 && !this.#isDueHeldUp) {
       const event = this.#due.takeDue(now.wallMs);
       if (event === undefined) break;
       if (event.status === 'delayed' && event.delivery.schemaFault !== undefined) this.#expire(event, now);
@@ -697,7 +697,7 @@ export class Scheduler {
   }
 
   get #isDueHeldUp(): boolean {
-    return this.isCrowded && this.#due.first?.status === 'delayed';
+    return this.#due.items.length > 0 && this.isCrowded && this.#due.first?.status === 'delayed';
   }
 
   get #hasRoomForTimer(): boolean {
@@ -959,7 +959,7 @@ export class Scheduler {
   }
 
   #sharedFor(event: PendingEvent | null): LimiterMember | null {
-    return event?.kind.callsHandler === false ? null : this.shared;
+    return event?.kind.callsHandler === false ? null : this.#settings.shared;
   }
 
   #isPassing(queue: KeyQueue): boolean {

@@ -46,6 +46,8 @@ export class HeldPartition {
   isOverdue = false;
   readonly #overdue = new OverdueWatch();
   readonly #holds: readonly Holds[];
+  /** The latest. Only read it. */
+  outlooks: Outlooks;
   /** That of the last commit, and then those of the batches that wait for theirs. */
   #outlooks: Outlooks[];
   #horizons = new Marks<number>();
@@ -56,12 +58,9 @@ export class HeldPartition {
 
   constructor(holds: readonly Holds[], outlooks: Outlooks) {
     this.#holds = holds;
+    this.outlooks = outlooks;
     this.#outlooks = [outlooks];
     this.#limits = holds.map(() => HELD);
-  }
-
-  get outlooks(): Outlooks {
-    return this.#outlooks.at(-1) ?? [];
   }
 
   /** Whether a mark waits for the reader. */
@@ -80,6 +79,7 @@ export class HeldPartition {
 
   onSealed(outlooks: Outlooks): void {
     invariant(outlooks.length === this.#holds.length, 'E600: the hold knows each clock of a batch');
+    this.outlooks = outlooks;
     this.#outlooks.push(outlooks);
   }
 
@@ -90,6 +90,7 @@ export class HeldPartition {
   /** Its state is that of the last commit again. */
   onAborted(): void {
     this.#outlooks.length = 1;
+    this.outlooks = this.#outlooks[0] as Outlooks;
   }
 
   /** The reader may go back, so marks that it has passed no longer apply. */

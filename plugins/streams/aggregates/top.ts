@@ -60,7 +60,12 @@ function checkedWeight(given: unknown, what: string): number | null {
 }
 
 export function placesOf(leaders: readonly Weighted[]): readonly { value: unknown; total: number }[] {
-  return leaders.map(([text, total]) => ({ value: valueOfText(text), total }));
+  const places = new Array<{ value: unknown; total: number }>(leaders.length);
+  for (let at = 0; at < leaders.length; at += 1) {
+    const { 0: text, 1: total } = leaders[at] as Weighted;
+    places[at] = { value: valueOfText(text), total };
+  }
+  return places;
 }
 
 export function topOfWindow(max: number): Aggregate {

@@ -27,7 +27,7 @@ export class WindowCells {
   /** Those of sessions, once they are needed. */
   sessions: unknown;
   readonly part: TablePart;
-  /** It is still quiet for a step, which is its only owner, while its part has this count of `plainChanges`. */
+  /** It is still quiet for a step, which is its only owner, while its part has this count of `namedChanges`. */
   quietAt = -1;
   readonly #options: Cell;
   readonly #change: Cell;
@@ -60,7 +60,7 @@ export class WindowCells {
   /** Whether it is steady, and has neither panes nor released sets. */
   isQuietFor(owner: object): boolean {
     const isQuiet = !this.hasPanes && this.isSteadyFor(owner) && !this.hasReleasedSets;
-    this.quietAt = isQuiet ? this.part.plainChanges : -1;
+    this.quietAt = isQuiet ? this.part.namedChanges : -1;
     return isQuiet;
   }
 

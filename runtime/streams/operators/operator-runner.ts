@@ -46,6 +46,9 @@ export class OperatorRunner implements Runner {
   readonly tick: ((kind: TickKind) => Promise<DoneOutcome | null>) | undefined;
   readonly ticker: Ticks;
   readonly clocks: HeldClocks | null;
+  readonly calls: RunnerParts['calls'];
+  /** The operators' state. The next runner of the same operators takes it over if there is no change log. */
+  readonly states: OperatorStates;
   readonly #gate: TickGate;
   readonly #outcomes: BatchOutcomes;
   readonly #batches: Batches;
@@ -55,6 +58,8 @@ export class OperatorRunner implements Runner {
 
   constructor(parts: RunnerParts) {
     this.#parts = parts;
+    this.calls = parts.calls;
+    this.states = parts.states;
     this.#gate = new TickGate(parts.subscription, parts.seams.clock, () =>
       parts.isSourceDown(parts.clocks?.isIdling === true),
     );
@@ -81,10 +86,6 @@ export class OperatorRunner implements Runner {
     return this.calls?.loadWith(own) ?? own;
   }
 
-  get calls(): RunnerParts['calls'] {
-    return this.#parts.calls;
-  }
-
   get isPostponed(): boolean {
     return this.#parts.stage?.isPostponed === true;
   }
@@ -108,11 +109,6 @@ export class OperatorRunner implements Runner {
 
   get freeEvents(): number {
     return this.#parts.gathering.freeEvents;
-  }
-
-  /** The operators' state. The next runner of the same operators takes it over if there is no change log. */
-  get states(): OperatorStates {
-    return this.#parts.states;
   }
 
   get gaps(): RunnerParts['gaps'] {

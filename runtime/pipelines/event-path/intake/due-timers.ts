@@ -51,7 +51,7 @@ export class DueTimers {
 
   /** The wall time before which `takeWork` has nothing to do. */
   get nextWorkMs(): number {
-    return this.#late.length > 0 || this.isSearching ? 0 : this.#work.nextMs;
+    return this.#late.length > 0 || this.#restEndMs !== null ? 0 : this.#work.nextMs;
   }
 
   /** Whether the store may have a due timer that neither side has taken. */
