@@ -349,7 +349,7 @@ export class KeyStore {
   noteHead(name: string): Note | null {
     const unsaved = this.rows.unsavedEntries.size === 0 ? undefined : this.rows.unsavedEntries.get(name);
     if (unsaved !== undefined) return { partition: unsaved.partition, name, text: unsaved.text, expiresMs: NEVER };
-    const value = this.#mayHaveKindOf(name) ? this.#store.get(`n${name}`) : null;
+    const value = this.mayHaveNotes(name) ? this.#store.get(`n${name}`) : null;
     if (value === null) return null;
     const first = value.indexOf(' ');
     const second = value.indexOf(' ', first + 1);
@@ -357,8 +357,8 @@ export class KeyStore {
     return { partition, name, text: value.slice(second + 1), expiresMs };
   }
 
-  /** Each task asks for notes that most pipelines never have, such as those of streams. */
-  #mayHaveKindOf(name: string): boolean {
+  /** False only if no note has this name's kind. Each task asks for notes that most pipelines never have, such as those of streams. */
+  mayHaveNotes(name: string): boolean {
     const kind = name.charAt(0);
     if (!this.#noteKinds.has(kind))
       this.#noteKinds.set(kind, this.#store.keys({ ...rangeOf(`n${kind}`), limit: 1 }).length > 0);

@@ -46,6 +46,8 @@ interface Page {
   insertedAt: number;
   /** Since it was last read or saved. */
   isChanged: boolean;
+  /** Of a leaf: keys from its first to before this belong into it. Null if all later ones do; empty if that is unknown. */
+  below: string | null;
 }
 
 /** Of the store alone: a release that does not know it rebuilds the store from the topic. */
@@ -121,8 +123,8 @@ function slotOf(key: string): number {
 }
 
 /** Only a changed leaf is surely still in the tree, unless it is empty. The cache may have dropped any other, and read it again. */
-function isInChangedLeaf(key: string, { isChanged, keys }: Page): boolean {
-  return isChanged && keys.length > 0 && key >= (keys[0] as string) && key <= (keys[keys.length - 1] as string);
+function isInChangedLeaf(key: string, { isChanged, keys, below }: Page): boolean {
+  return isChanged && keys.length > 0 && key >= (keys[0] as string) && (below === null || key < below);
 }
 
 function isOverfull({ isLeaf, keys }: Page): boolean {
@@ -297,7 +299,7 @@ export class CheckedTree {
     const text = this.#checked(id, sum);
     const [isLeaf, suffixes, refs, sums, prefix = ''] = JSON.parse(text);
     const keys = prefix === '' ? suffixes : suffixes.map((suffix: string) => prefix + suffix);
-    const page: Page = { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1, isChanged: false };
+    const page: Page = { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1, isChanged: false, below: '' };
     page.bytes = pageBytes(page, text, prefix);
     this.#pages.set(id, page);
     return page;
@@ -325,7 +327,14 @@ export class CheckedTree {
     const last = this.#lastLeaves[slot];
     if (last !== undefined && isInChangedLeaf(key, last)) return last;
     let page = this.#page(this.#rootId, this.#rootSum);
-    while (!page.isLeaf) page = this.#child(page, partOf(page.keys, key));
+    let below: string | null = null;
+    while (!page.isLeaf) {
+      const index = partOf(page.keys, key);
+      if (index + 1 < page.keys.length) below = page.keys[index + 1] as string;
+      page = this.#child(page, index);
+    }
+    // Only its own split lowers that bound.
+    page.below = below;
     if (page.isChanged) this.#lastLeaves[slot] = page;
     return page;
   }
@@ -360,7 +369,16 @@ export class CheckedTree {
   }
 
   #addPage(isLeaf: boolean, keys: Page['keys'], refs: Page['refs'], sums: Page['sums']): number {
-    this.#changedPages.set(this.#nextId, { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1, isChanged: true });
+    this.#changedPages.set(this.#nextId, {
+      isLeaf,
+      keys,
+      refs,
+      sums,
+      bytes: 0,
+      insertedAt: -1,
+      isChanged: true,
+      below: '',
+    });
     this.changedBytes += PAGE_BYTES;
     return this.#nextId++;
   }
@@ -404,6 +422,7 @@ export class CheckedTree {
       const { id, page, parent } = step;
       const cut = page.isLeaf && isAppended ? Math.min(index + 1, page.keys.length - 1) : page.keys.length >> 1;
       const lowest = page.keys[cut] as string;
+      page.below = lowest;
       const upper = this.#addPage(page.isLeaf, page.keys.splice(cut), page.refs.splice(cut), page.sums.splice(cut));
       if (parent === null) this.#rootId = this.#addPage(false, ['', lowest], [id, upper], [null, null]);
       else insertEntry(parent.page, parent.index + 1, lowest, upper);

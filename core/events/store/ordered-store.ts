@@ -104,8 +104,13 @@ export function lowerBound(keys: readonly string[], key: string, start = 0): num
 
 /** Which of several ordered parts a key belongs to, given the lowest key of each. The first part has no lower bound. */
 export function partOf(lowestKeys: readonly string[], key: string): number {
-  const index = lowerBound(lowestKeys, key, 1);
-  return lowestKeys[index] === key ? index : index - 1;
+  let low = 1;
+  for (let high = lowestKeys.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if ((lowestKeys[middle] as string) <= key) low = middle + 1;
+    else high = middle;
+  }
+  return low - 1;
 }
 
 /** Adds the sorted keys that are in the range to `found`, until that has reached the range's limit. */

@@ -54,6 +54,7 @@ import type { TimelineWriter } from '../event-path/timeline-writer.ts';
 /** For the forwarded changes of one commit. */
 const RECORDS_MAX = 1000;
 const NO_REPLIES: readonly Reply[] = [];
+const DELETION_NOTES = 'd/';
 const NO_DELETION = (): null => null;
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 
@@ -87,6 +88,8 @@ export class KeptRecords implements CommitPart {
   #mayBeDue = true;
   #loads = -1;
   #isApplying = false;
+  /** Whether it has drafted the note of a deletion, which the store may not have yet. */
+  #hasDeleted = false;
 
   constructor(options: KeptRecordsOptions) {
     const { intake, signal, onChange } = options;
@@ -305,7 +308,8 @@ export class KeptRecords implements CommitPart {
       return NO_REPLIES;
     }
     if (change.type === 'partial') this.#markWindow(change.name, drafted, draft);
-    const effect = effectOf(change, drafted.text, drafted.text === null ? deletionOf(drafted.key, draft) : NO_DELETION);
+    const mayBeDeleted = drafted.text === null && (this.#hasDeleted || drafted.records.mayHaveNotes(DELETION_NOTES));
+    const effect = effectOf(change, drafted.text, mayBeDeleted ? deletionOf(drafted.key, draft) : NO_DELETION);
     if (change.type === 'set') return this.#applySet(change, effect, drafted, draft);
     const record = this.#write(effect, drafted, draft);
     if (change.event !== undefined)
@@ -339,6 +343,7 @@ export class KeptRecords implements CommitPart {
     }
     const deletion = deletedMs === null ? draft.noteOf(deletionNameOf(key)) : null;
     if (deletion !== null) draft.add({ ...deletion, type: 'note', text: null });
+    this.#hasDeleted ||= typeof deletedMs === 'number';
     if (typeof deletedMs === 'number')
       draft.add(deletionNote({ partition, key }, { rankMs: deletedMs, expiresMs: draft.nowMs + DELETION_MS }));
     return record;

@@ -86,10 +86,14 @@ export class PipelineStore {
           for (const record of records) this.onApplying?.(record);
         },
         onRecords(records) {
+          // One that begins to listen meanwhile finds all these records in the store.
+          const all = [...listeners];
           for (const record of records) {
             const name = record.type === 'note' ? record.name : '';
-            for (const listener of listeners)
-              if (listener.notes === undefined || name.startsWith(listener.notes)) listener.onRecord?.(record);
+            for (let at = 0; at < all.length; at += 1) {
+              const listener = all[at] as StoreListener;
+              if (name.startsWith(listener.notes ?? '') && listeners.has(listener)) listener.onRecord?.(record);
+            }
           }
         },
         onDue(kind, partition, at, dueMs) {
