@@ -162,6 +162,25 @@ t('only differences are written, ranks do not decide, and what the new code does
   assert.equal(seen, ['same 1']);
 });
 
+t('the stream runs between the pieces of its values, and no reader sees a key missing', async () => {
+  const build = (factor: number) => defined((values) => values.scan((sum, value) => sum + factor * value, 0).keep());
+  const keys = Array.from({ length: 12_000 }, (_, key) => `k${key}`);
+  await feed(await site.deploy(build(1)), ...keys.map((key) => at(1, key, 1)));
+  const app = await site.deploy(build(10));
+  let [isDone, rounds, seenBetween] = [false, 0, 0];
+  const backfill = app.backfill('p').finally(() => (isDone = true));
+  for (; !isDone; rounds += 1) {
+    await app.publish(numbers, at(2, 'live', 1));
+    await eventually(async () => (await app.stateOf('p', 'live')) === 10 * (rounds + 1), { withinMs: 60_000 });
+    const [first, last] = [await app.stateOf('p', 'k0'), await app.stateOf('p', 'k9999')];
+    assert.ok(first !== undefined && last !== undefined, `in round ${rounds}, a key is missing`);
+    seenBetween += Number(first !== last);
+  }
+  await backfill;
+  assert.equal(await valuesOf(app, 'p'), { ...Object.fromEntries(keys.map((key) => [key, 10])), live: 10 * rounds });
+  assert.ok(seenBetween > 0, `in ${rounds} rounds, no live event was handled between two pieces`);
+});
+
 t('a value whose rank alone was wrong gets the new rank, and its subscribers get nothing', async () => {
   const build = (shiftMs: number) =>
     definePipeline('p', (from) => from(numbers, { time: (_, { time }) => time + shiftMs }).keep());

@@ -3,7 +3,10 @@
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
+import { testTopology } from '../../../runtime/app/testing.ts';
 import { eventually } from '../../support/eventually.ts';
+import { findFreePorts } from '../../support/free-ports.ts';
+import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { unchecked } from '../../support/unchecked.ts';
 import { afterCall, Service, Site, valuesOf } from './backfill-support.ts';
@@ -40,18 +43,34 @@ async function sumsIn(app: Pick<Runtime, 'states' | 'catchUp'>): Promise<string>
   return rows.map(([key, value]) => `${key}=${propertiesOf(value).sum ?? value}`).join(' ');
 }
 
+async function checkBacklog(app: Pick<Runtime, 'states' | 'catchUp' | 'publish' | 'pause' | 'resume' | 'erase'>) {
+  await app.publish(numbers, ofUser(1, 'a', 1));
+  await app.catchUp('p');
+  await app.pause('p');
+  await app.publish(numbers, [ofUser(2, 'b', 1), ofUser(3, 'c', 2)]);
+  await app.erase('user-1', { topics: [] });
+  await app.resume('p');
+  assert.is(await sumsIn(app), 'user-2=2');
+  await app.publish(numbers, ofUser(4, 'd', 1));
+  assert.is(await sumsIn(app), 'user-1=1 user-2=2');
+}
+
+t('keyBy makes no erased key from a backlog on Kafka', async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const ensemble = { replicas: 1, clientPort: null, dataDir: `${site.dataDir}-broker`, kafkaPort };
+  await using _broker = await start({ config: { ...ONE, propagator: 'log', ensemble }, log() {} });
+  const propagator = { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}` } };
+  await checkBacklog(await site.deploy(MAKERS.keyBy, { propagator, topics: {} })).finally(() => site.close());
+});
+
+t('keyBy makes no erased key from a backlog in the test kit', async () => {
+  await using topology = await testTopology({ handlers: [MAKERS.keyBy] });
+  await checkBacklog(unchecked(topology));
+});
+
 for (const [what, pipeline] of Object.entries(MAKERS)) {
   t(`${what} makes no erased key from a backlog, and does from later events`, async () => {
-    const app = await site.deploy(unchecked(pipeline), ONE);
-    await app.publish(numbers, ofUser(1, 'a', 1));
-    await app.catchUp('p');
-    await app.pause('p');
-    await app.publish(numbers, [ofUser(2, 'b', 1), ofUser(3, 'c', 2)]);
-    await app.erase('user-1', { topics: [] });
-    await app.resume('p');
-    assert.is(await sumsIn(app), 'user-2=2');
-    await app.publish(numbers, ofUser(4, 'd', 1));
-    assert.is(await sumsIn(app), 'user-1=1 user-2=2');
+    await checkBacklog(await site.deploy(unchecked(pipeline), ONE));
   });
 
   t(`${what} makes no erased key after a restart, in a backfill or in a reprocess`, async () => {
