@@ -25,11 +25,6 @@ export interface RetentionLoss {
   readonly agoMs: number;
 }
 
-/** The offset of an idle reader may stand before the marker of the last transaction, which is no event. */
-function mayHaveEvents({ from, end }: RemovedRange): boolean {
-  return end - from > 1;
-}
-
 function isAlike(one: RemovedRange, other: RemovedRange): boolean {
   return one.partition === other.partition && one.isThinned === other.isThinned;
 }
@@ -63,10 +58,13 @@ export class RemovedOffsets {
   #offsets = 0;
   #last: { readonly range: RemovedRange; readonly atMs: number } | null = null;
 
-  /** Ranges may overlap: a loss is found during a pause, and again when the reader meets it. */
-  add(range: RemovedRange, nowMs: number): void {
+  /**
+   * Ranges may overlap: a loss is found during a pause, and again when the reader meets it.
+   * @param passesMarkers  otherwise an idle reader may stand before the marker of the last transaction, so one offset is no loss
+   */
+  add(range: RemovedRange, nowMs: number, passesMarkers: boolean): void {
     const { topic, partition, from, end } = range;
-    if (!mayHaveEvents(range)) return;
+    if (end - from <= (passesMarkers ? 0 : 1)) return;
     this.#forgetIfOld(nowMs);
     const name = `${topic}/${partition}`;
     const added = end - Math.max(from, this.#ends.get(name) ?? 0);

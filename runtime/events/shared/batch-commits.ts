@@ -60,6 +60,8 @@ export interface NotingSubscription extends Subscription {
   takeRemoved?(): readonly RemovedRange[];
   /** The last of those in each partition, also if they are taken. */
   latestRemoved?(): readonly RemovedRange[];
+  /** A partition with a new gap delivers nothing and keeps its position until `note` has resolved. That rejects only on closing. */
+  beforePassingGaps?(note: (() => Promise<void>) | null): void;
   /** Commits the offsets without an event that it has passed since its last commit, such as those of an aborted transaction. */
   savePassed?(): Promise<void>;
   /** See `GroupMember`. */

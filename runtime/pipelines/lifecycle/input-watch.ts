@@ -4,7 +4,7 @@
  * It only reports. A reader that keeps up knows all this by itself, so the topics are asked only while it stands still.
  */
 
-import { RemovedOffsets } from '../../../core/events/progress/removed-offsets.ts';
+import { RemovedOffsets, type RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
 import { type PartitionProgress, UnmergedMarks } from '../../../core/events/progress/unmerged.ts';
 import { sumWork } from '../../../core/events/scheduling/work.ts';
 import type { MergeRun } from '../../streams/feeders/merge-run.ts';
@@ -50,7 +50,7 @@ export class InputWatch {
     const { pipeline, merge } = this.#options;
     const [run, nowMs] = [merge(), this.#nowMs];
     const skipped = [...(pipeline.intake?.subscription.takeRemoved() ?? []), ...(run?.takeRemoved() ?? [])];
-    for (const range of skipped) this.#removed.add(range, nowMs);
+    for (const range of skipped) this.#addRemoved(range);
     const removed = this.#removed.lossAt(nowMs);
     const isTimed = pipeline.stages.sink?.orders != null;
     const signs = { ...status.signs, ...(removed && { retentionLoss: { ...removed, isTimed } }) };
@@ -63,6 +63,11 @@ export class InputWatch {
     const mergeSign = { ...unmerged, group, otherWork: status.work };
     const ofSteps = pipeline.topic instanceof InputsTopic && { withSteps: pipeline.topic.inputs.unsettled() };
     return { ...status, work: isLeft ? status.work : work, signs: { ...signs, merge: mergeSign, ...ofSteps } };
+  }
+
+  /** A stream with a table marks its values for each offset (E970), so it reports each one too. */
+  #addRemoved(range: RemovedRange): void {
+    this.#removed.add(range, this.#nowMs, this.#options.pipeline.stages.sink?.loop?.runner.gaps != null);
   }
 
   /** Makes the next status current. Never rejects. */
@@ -102,10 +107,7 @@ export class InputWatch {
     if (intake === null) return;
     const { topic, subscription } = intake;
     for (const [partition, end] of (await this.#startsOf(topic.name)).entries())
-      this.#removed.add(
-        { topic: topic.name, partition, from: subscription.readTo(partition) ?? end, end },
-        this.#nowMs,
-      );
+      this.#addRemoved({ topic: topic.name, partition, from: subscription.readTo(partition) ?? end, end });
   }
 
   async #askInputs(run: MergeRun): Promise<void> {
@@ -118,7 +120,7 @@ export class InputWatch {
     await Promise.all([...new Set(run.progress.map(({ topic }) => topic))].map(ask));
     for (const one of run.progress) {
       const { topic, partition, readTo } = one;
-      this.#removed.add({ topic, partition, from: readTo, end: this.#boundsOf(one).start }, this.#nowMs);
+      this.#addRemoved({ topic, partition, from: readTo, end: this.#boundsOf(one).start });
     }
   }
 

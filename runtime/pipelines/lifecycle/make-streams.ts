@@ -125,6 +125,7 @@ export async function makeStreamRunner(
   const inputsKeepMs = followRetention(config, services);
   const statelessRuns = await noteRun(checked, intake.store, services);
   const gaps = await openGaps(checked, intake, services);
+  intake.subscription.beforePassingGaps(gaps && (() => gaps.remember()));
   const countsLate = services.rounds.countsLate(config.storedName);
   const corrections = hasCorrections(checked)
     ? await new Corrections(config, services).follow(intake.store, context.round)
@@ -179,6 +180,7 @@ async function openGaps({ config, operators }: CheckedPipeline, intake: Intake, 
     aheadMs,
     graph,
     removed: () => (isMerged ? runOf() : intake.subscription)?.latestRemoved() ?? [],
+    assignments: intake.subscription.assignments,
     signal: services.closing,
   });
   await gaps.open();

@@ -140,7 +140,7 @@ async function handOver(reading: Reading, { config, request, topic, round }: Fee
   for await (const { events, checkpoint } of batches) {
     // A move has translated only what was settled, so the merge would bring the other events again.
     if (reading.ledger.isOutdatedBy(checkpoint)) return;
-    if (events.length === 0) await feeders().host.byName.get(config.name)?.stages.sink?.loop?.runner.gaps?.remember();
+    await feeders().host.byName.get(config.name)?.stages.sink?.loop?.runner.gaps?.remember();
     reading.add(events, checkpoint);
     if (events.length === 0) continue;
     feeders().host.byName.get(config.name)?.stages.source?.source.onHandedOver(events.length);

@@ -1,9 +1,10 @@
 /**
  * Tells a stream's steps which events retention or compaction has removed before they were read (E970). The steps note that in the
- * commit of the next events, so no later value lacks its mark.
+ * commit of the next events, so no later value lacks its mark. A position may pass a gap without that note, as when those events fail. So
+ * a znode gets the gap first.
  *
- * A reader meets a gap by itself, except for the one before its first event. So a znode has what each input lacked when the stream began
- * to read it. A stream that was told where to begin, by `from: 'end'` or by a reprocess, lacks nothing.
+ * A reader meets a gap by itself, except for the one before its first event. So the znode also has what each input lacked when the stream
+ * began to read it. A stream that was told where to begin, by `from: 'end'` or by a reprocess, lacks nothing.
  *
  * Nothing says whether a removed offset had an event, or only the marker of a transaction. So each one counts, and a stream stores its
  * position past the markers that it has seen.
@@ -44,6 +45,8 @@ interface InputGapsParts {
   readonly graph: StepGraph;
   /** The last gaps that its reader has met in each partition. */
   readonly removed: () => readonly RemovedRange[];
+  /** A partition may come from a process that has stored a gap since. */
+  readonly assignments: () => ReadonlyMap<number, number>;
   readonly topics: Topics;
   readonly znodes: Znodes;
   readonly seams: Seams;
@@ -58,7 +61,9 @@ export class InputGaps {
   /** By topic. */
   readonly #folding = new Map<string, readonly string[]>();
   readonly #path: string;
-  #atStart: readonly Gap[] = [];
+  #stored: readonly Gap[] = [];
+  /** The last grant of a partition, as of which `#stored` is known. */
+  #storedAt = 0;
   #met: readonly Gap[] = [];
   /** As of the last `remember`. */
   #rememberedEnds = 0;
@@ -72,6 +77,7 @@ export class InputGaps {
   async open(): Promise<void> {
     const { config, round, znodes, seams: time, signal } = this.#parts;
     const path = this.#path;
+    this.#storedAt = this.#lastGrant;
     const read = (at: string) => retry(() => znodes.read(at), { time, signal });
     // In this order, because another process writes its note before it enters the stream in the catalog.
     const hasRun = (await read(`${CATALOG_PATH}/${config.storedName}`)) !== null;
@@ -84,12 +90,12 @@ export class InputGaps {
     const found = isTold ? [] : (await Promise.all(added.map((topic) => this.#gapsBefore(topic)))).flat();
     const next: Starts = { ...noted, topics: [...noted.topics, ...added], gaps: [...noted.gaps, ...found] };
     if (added.length > 0) await updateJson({ znodes, path, time, signal }, () => next);
-    this.#atStart = next.gaps;
+    this.#stored = next.gaps;
   }
 
   /** Whether `update` or `tell` has anything to do. */
   get hasAny(): boolean {
-    return this.#atStart.length > 0 || this.#parts.removed().some(this.#matters);
+    return this.#stored.length > 0 || this.#storedAt !== this.#lastGrant || this.#parts.removed().some(this.#matters);
   }
 
   /** It changes with each gap that the reader meets. */
@@ -100,20 +106,39 @@ export class InputGaps {
       .reduce((sum, { end }) => sum + end, 0);
   }
 
-  async update(): Promise<void> {
-    const ranges = this.#parts.removed().filter(this.#matters);
-    const gaps = await Promise.all(ranges.map((range) => KNOWN.getOrInsertComputed(range, () => this.#gapOf(range))));
-    this.#met = gaps.filter((gap) => gap !== null);
+  get #lastGrant(): number {
+    let last = 0;
+    for (const grant of this.#parts.assignments().values()) last = Math.max(last, grant);
+    return last;
   }
 
-  /** Call it before the position passes a gap without a commit of the steps. After a restart, no reader would meet that gap again. */
+  async update(): Promise<void> {
+    while (this.#storedAt !== this.#lastGrant) await this.#readStored();
+    this.#met = await this.#gapsMet();
+  }
+
+  async #gapsMet(): Promise<readonly Gap[]> {
+    const ranges = this.#parts.removed().filter(this.#matters);
+    const gaps = await Promise.all(ranges.map((range) => KNOWN.getOrInsertComputed(range, () => this.#gapOf(range))));
+    return gaps.filter((gap) => gap !== null);
+  }
+
+  async #readStored(): Promise<void> {
+    const { znodes, seams: time, signal, round } = this.#parts;
+    const grant = this.#lastGrant;
+    const found = await retry(() => znodes.read(this.#path), { time, signal });
+    const noted = jsonIn(found?.data ?? null) as Starts | null | undefined;
+    if (noted?.round === round) this.#stored = noted.gaps;
+    this.#storedAt = grant;
+  }
+
+  /** Call it before the position passes a gap. After a restart or a handover, no reader would meet that gap again. */
   async remember(): Promise<void> {
     const { znodes, seams: time, signal, round } = this.#parts;
     const { ends } = this;
     if (ends === this.#rememberedEnds) return;
-    await this.update();
-    const met = this.#met;
-    const isReplaced = (gap: Gap) => newlyMissed(met, [gap]).length === 0;
+    const met = await this.#gapsMet();
+    const isReplaced = (gap: Gap) => newlyMissed(this.#concerning(gap.partition, met), [gap]).length === 0;
     const withMet = (json: unknown): Starts => {
       const noted = json as Starts;
       return noted.round === round
@@ -126,10 +151,11 @@ export class InputGaps {
 
   /** What the steps of this partition have missed, as of the last `update`. */
   of(partition: number): readonly MissedEvents[] {
-    const isMerged = isMergedStream(this.#parts.config);
-    return [...this.#atStart, ...this.#met].flatMap(({ partition: own, ...missed }) =>
-      isMerged || own === partition ? missed : [],
-    );
+    return this.#concerning(partition, [...this.#stored, ...this.#met]).map(({ partition: _, ...missed }) => missed);
+  }
+
+  #concerning(partition: number, gaps: readonly Gap[]): readonly Gap[] {
+    return isMergedStream(this.#parts.config) ? gaps : gaps.filter((gap) => gap.partition === partition);
   }
 
   /** Call it before each batch and tick. */

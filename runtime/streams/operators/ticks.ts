@@ -44,8 +44,8 @@ export class Ticks implements Ticker {
     let mayRest = suppliedMs > 0;
     this.#resting = null;
     if (states === null) return null;
-    // Once retention has removed markers, nothing else shows that they were no events (E970). A gap has to be noted before it is passed.
-    if (this.#parts.gaps?.ends === 0) this.#parts.subscription.savePassed().catch(() => {}); // the next commit fails too
+    // Once retention has removed markers, nothing else shows that they were no events (E970).
+    if (this.#parts.gaps !== null) this.#parts.subscription.savePassed().catch(() => {}); // the next commit fails too
     if (this.#parts.clocks !== null) await this.#parts.clocks.load(states, 'tick');
     prepareTime(this.#parts, states);
     for (const state of states.values()) {

@@ -44,6 +44,12 @@ async function findingOf(app: Runtime): Promise<string> {
   return found.map(({ detail, advice }) => `${detail}. ${advice}`).join();
 }
 
+/** The pipelines that report a loss. */
+async function lossesIn(app: Runtime): Promise<readonly string[]> {
+  const { findings = [] } = await app.status();
+  return findings.flatMap(({ code, pipeline = '' }) => (code === 'retention-loss' ? pipeline : []));
+}
+
 const total = (values: Stream<number>) => values.scan(add, 0).keep();
 const TOTAL: Chain = (from) => total(from(numbers));
 
@@ -193,13 +199,16 @@ for (const [how, chain] of Object.entries({ 'by partition': TOTAL, merged: MERGE
         await app.publish(numbers, at(22, 'b', 1));
         await removeAll(app);
       });
-      assert.is(await rowsOf(await run(at(23, 'a', 8))), 'a=14? b=2?');
+      const app = await run(at(23, 'a', 8));
+      assert.is(await rowsOf(app), 'a=14? b=2?');
+      assert.equal(await lossesIn(app), ['p']);
     });
 
   t(`the marker of the last transaction is no gap: ${how}`, async () => {
     await deployFed(...EVENTS);
     await withoutStream(removeAll);
-    assert.is(await rowsOf(await deploy(chain, at(22, 'b', 1))), 'a=6 b=3');
+    const app = await deploy(chain, at(22, 'b', 1));
+    assert.equal([await rowsOf(app), await lossesIn(app)], ['a=6 b=3', []]);
   });
 
   t(`nor is a transaction that was aborted after the stream's last commit: ${how}`, async () => {
@@ -232,6 +241,36 @@ t('a merge remembers a gap that no event follows, because its position passes th
   await eventually(async () => (await storedOffsetOf(app, MERGED)) === EVENTS.length + 1);
   assert.is(await rowsOf(await deploy(MERGED, at(23, 'a', 8))), 'a=14? b=2?');
 });
+
+for (const how of ['on log', 'on kafka', 'merged'])
+  t(`a gap outlasts a stop before the next tick, although the event after it fails: ${how}`, async () => {
+    const [kafkaPort = 0] = await findFreePorts(1);
+    const ensemble = { replicas: 1, clientPort: null, dataDir: `${site.dataDir}-broker`, kafkaPort };
+    const config = { ...ONE, propagator: 'log', ensemble };
+    await using broker = how === 'on kafka' ? await start({ config, log() {} }) : null;
+    const onKafka = { propagator: { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}` } }, topics: {} };
+    const checked = (value: number) => (value < 0 ? assert.unreachable('negative') : value) as number;
+    const keyed = (values: Stream<number>) => (how === 'merged' ? values.keyBy((_, { key }) => key) : values);
+    const stream = streamOf((from) => total(keyed(from(numbers).map(checked))));
+    const run = async (...events: typeof EVENTS): Promise<Runtime> => {
+      const app = await site.deploy(stream, broker === null ? ONE : onKafka);
+      if (events.length > 0) await app.publish(numbers, events);
+      await app.catchUp('p');
+      return app;
+    };
+    const overtake = async (app: Runtime): Promise<void> => {
+      await app.publish(numbers, at(22, 'b', 1));
+      await removeAll(app);
+      await app.publish(numbers, at(22, 'b', -1));
+    };
+    await run(...EVENTS);
+    await withoutStream((app) => overtake(broker ?? app));
+    await site.deploy(stream, broker === null ? ONE : onKafka);
+    await eventually(() => site.lines.some((line) => line.includes('negative')), { everyMs: 1 });
+    const rows = await rowsOf(await run(at(23, 'a', 8)));
+    await site.close();
+    assert.is(rows, 'a=14? b=2?');
+  });
 
 t('a stream that begins at the end lacks nothing', async () => {
   await cutTopic();

@@ -94,14 +94,15 @@ class Share {
     return this.tracker.lagTo(Math.max(end, this.#readAt), 0);
   }
 
-  offer({ from, events, next }: ReadEvents): void {
+  /** @param mayPass  false if only a pull may move its position */
+  offer({ from, events, next }: ReadEvents, mayPass: boolean): void {
     if (from !== this.#readAt) return;
     for (const one of events) {
       this.#queue.push(one);
       this.bytes += one.bytes ?? 0;
     }
     this.#readAt = Math.max(from, next);
-    this.#passEmpty();
+    if (mayPass) this.#passEmpty();
   }
 
   next(): PulledEvent | null {
@@ -114,6 +115,7 @@ class Share {
       this.#passEmpty();
       if (isNew) return { offset, key: keyOf(event), event, timeMs, bytes };
     }
+    this.#passEmpty();
     return null;
   }
 
@@ -311,7 +313,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     const { partition, from, next: end, isRemoved, hasGaps } = read;
     if ((isRemoved || hasGaps) && share?.readTo === from)
       this.onRemoved({ partition, from, end, ...(hasGaps && { isThinned: true }) });
-    share?.offer(read);
+    share?.offer(read, !this.waitsForNote(partition));
     this.#reads += 1;
     if (share !== null && read.next > read.from) share.lastRead = this.#reads;
     this.serve();

@@ -74,6 +74,9 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   readonly #onProblem: (text: string) => void;
   #unsettled: UnsettledBytes | null = null;
   #removed: SkippedRanges | null = null;
+  #noteGaps: (() => Promise<void>) | null = null;
+  /** By partition: it waits for this call of `#noteGaps`. */
+  readonly #noting = new Map<number, Promise<void>>();
   readonly #listeners = new Set<() => void>();
   #paused: ReadonlySet<number> = new Set();
   #granted = 0;
@@ -209,6 +212,30 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   protected onRemoved(range: Omit<RemovedRange, 'topic'>): void {
     this.#removed ??= new SkippedRanges();
     this.#removed.add({ topic: this.topic, ...range });
+    this.#holdUntilNoted(range.partition);
+  }
+
+  /** @internal See `NotingSubscription`. */
+  beforePassingGaps(note: (() => Promise<void>) | null): void {
+    this.#noteGaps = note;
+    for (const { partition } of this.latestRemoved()) this.#holdUntilNoted(partition);
+  }
+
+  /** @internal Whether the partition's position has to stay where it is. */
+  protected waitsForNote(partition: number): boolean {
+    return this.#noting.has(partition);
+  }
+
+  #holdUntilNoted(partition: number): void {
+    const noting = this.#noteGaps?.();
+    if (noting === undefined) return;
+    this.#noting.set(partition, noting);
+    const onNoted = (): void => {
+      if (this.#noting.get(partition) !== noting) return;
+      this.#noting.delete(partition);
+      this.onResumed();
+    };
+    noting.then(onNoted, () => {}); // it closes, and the next reader meets the gap again
   }
 
   assignments(): ReadonlyMap<number, number> {
@@ -311,7 +338,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     const { topic } = this;
     const topicId = this.#topicId();
     const assignment = this.#grants.get(partition);
-    if (this.#paused.has(partition)) return;
+    if (this.#paused.has(partition) || this.#noting.has(partition)) return;
     while (this.#hasRoom(taken)) {
       const hasStops = this.#stops !== null || this.#beyondStop.size > 0;
       const records = taken.takesRanges && !hasStops ? cursor.nextRecords?.(taken.max - taken.count) : null;
