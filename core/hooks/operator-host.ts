@@ -139,7 +139,8 @@ export class OperatorHost {
   readonly scope: OpenScope = {
     state: NO_STATE,
     partition: 0,
-    nowMs: Number.NaN,
+    // Not a number yet, so that V8 shares the box of each later one (shared-numbers.ts).
+    nowMs: undefined as never,
     tickAgain: () => {
       this.hasMoreDue = true;
     },

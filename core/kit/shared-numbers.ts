@@ -11,3 +11,10 @@ export function shareNumbers<Name extends string>(sample: Readonly<Record<Name, 
   for (const name of names) Object.assign(sample, { [name]: undefined });
   SAMPLES.push(sample);
 }
+
+/** A copy of a list, whose items share their boxes too. */
+export function withSharedNumbers<List extends readonly unknown[]>(list: List): List {
+  const copy = [undefined, ...list];
+  copy.shift();
+  return copy as unknown as List;
+}

@@ -8,22 +8,18 @@ import { copyOf } from '../../core/events/operators/state-values.ts';
 import { checkStorable } from './stored.ts';
 
 export class Seed {
-  readonly #value: unknown;
+  /** The total to begin a draft with. Don't change it. */
+  readonly value: unknown;
 
   /** @throws TypeError if a step could not store it */
   constructor(given: unknown) {
     checkStorable(given, 'the seed');
-    this.#value = thawed(given, new Map());
-  }
-
-  /** The total to begin a draft with. Don't change it. @param stored  undefined before the first value */
-  orStored(stored: unknown): unknown {
-    return stored === undefined ? this.#value : stored;
+    this.value = thawed(given, new Map());
   }
 
   /** A total that a function may change. @param stored  undefined before the first value */
   totalAfter(stored: unknown): unknown {
-    return copyOf(this.orStored(stored));
+    return copyOf(stored === undefined ? this.value : stored);
   }
 }
 

@@ -28,7 +28,8 @@ const NO_CAUSE = null as unknown as RecordCause;
 export abstract class RecordCursor implements RangeCursor {
   isPlain = false;
   key = '';
-  timeMs = Number.NaN;
+  /** It begins as undefined, so that V8 shares its number with the value (shared-numbers.ts). */
+  timeMs: number;
   value: unknown = null;
   cause = NO_CAUSE;
   writtenMs = Number.NaN;
@@ -40,6 +41,7 @@ export abstract class RecordCursor implements RangeCursor {
   protected readonly record: RecordView;
 
   constructor(record: RecordView) {
+    this.timeMs = Number.NaN;
     this.record = record;
   }
 
@@ -73,7 +75,6 @@ export abstract class RecordCursor implements RangeCursor {
 
 /** Its members are declared, so that each is written once. */
 class RecordCause implements Cause {
-  declare readonly source: string;
   declare readonly isTimeFilled: boolean;
   declare readonly isPartial: boolean;
   declare isEventUsed: boolean;
@@ -88,9 +89,7 @@ class RecordCause implements Cause {
   declare private builtAttributes: CloudEvent | undefined;
 
   constructor(record: RecordView, place: RecordOrigin, pattern: HeaderPattern, isTimeFilled: boolean) {
-    this.source = pattern.source;
     this.isTimeFilled = isTimeFilled;
-    this.isPartial = false;
     this.isEventUsed = false;
     this.body = record.body;
     this.begin = record.begin;
@@ -100,6 +99,10 @@ class RecordCause implements Cause {
     this.builtId = undefined;
     this.builtEvent = undefined;
     this.builtAttributes = undefined;
+  }
+
+  get source(): string {
+    return this.pattern.source;
   }
 
   get id(): string {
@@ -136,3 +139,6 @@ class RecordCause implements Cause {
     return typeof data === 'object' && data !== null ? (copyJson(data) ?? undefined) : data;
   }
 }
+
+// A record with that attribute is not plain.
+Object.assign(RecordCause.prototype, { isPartial: false });

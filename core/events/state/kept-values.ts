@@ -154,18 +154,17 @@ export function keptText({ value, rankMs, partial }: KeptState & Pick<KeptValue,
   throw new RangeError(`it takes ${Buffer.byteLength(text)} bytes, more than ${KEPT_BYTES_MAX}`);
 }
 
-/** At least the length of the JSON of a number, a boolean or null. It is tight for counters, so that a list of them is not encoded for each event. */
-export function scalarCharsMax(value: unknown): number {
-  if (typeof value !== 'number') return 'false'.length;
-  if (value >>> 0 !== value) return NUMBER_CHARS_MAX;
-  return value < 10 ? 1 : value < 1e3 ? 3 : value < 1e6 ? 6 : NUMBER_CHARS_MAX;
-}
-
-/** The same for any plain JSON. Infinity if it has a number that JSON lacks. */
+/**
+ * At least the length of a plain value's JSON. Infinity if it has a number that JSON lacks. It is tight for counters, so that a list of
+ * them is not encoded for each event.
+ */
 export function charsMaxOf(value: unknown): number {
+  if (typeof value === 'number') {
+    if (value >>> 0 !== value) return Number.isFinite(value) ? NUMBER_CHARS_MAX : Infinity;
+    return value < 10 ? 1 : value < 1e3 ? 3 : value < 1e6 ? 6 : NUMBER_CHARS_MAX;
+  }
   if (typeof value === 'string') return 2 + ESCAPED_CHARS * value.length;
-  if (typeof value === 'number' && !Number.isFinite(value)) return Infinity;
-  if (typeof value !== 'object' || value === null) return scalarCharsMax(value);
+  if (typeof value !== 'object' || value === null) return 'false'.length;
   let chars = 2;
   if (Array.isArray(value)) for (const item of value) chars += 1 + charsMaxOf(item);
   else for (const name in value) chars += 4 + ESCAPED_CHARS * name.length + charsMaxOf(Reflect.get(value, name));

@@ -16,7 +16,8 @@ import {
   NO_RANK,
   windowName,
 } from '../../../core/events/state/kept-values.ts';
-import { type Item, type LentValue, ownItem, withValue } from '../item.ts';
+import { shareNumbers } from '../../../core/kit/shared-numbers.ts';
+import { Item, type LentValue, ownItem, withValue } from '../item.ts';
 import { isPartial, markedIfReplaced, plainTopicsOf } from '../partial.ts';
 import {
   type Drop,
@@ -114,6 +115,7 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
   const failsAsBytes = bytesGuard(setup);
   const place = `${context.pipeline}/${name}`;
   const plainTopics = plainTopicsOf(setup);
+  const getsTotals = setup.parents.every(({ kind }) => kind === 'scan');
   const expire = (node: StepNode, { key, atMs, rankMs }: Expiry, change?: HistoryChange): void => {
     const item = ownItem(context, 'expiry', { value: null, key, timeMs: atMs, id: `${key}@${atMs}` }, rankMs);
     node.leave(new KeptItem(table, item, null, place, change));
@@ -122,10 +124,10 @@ function keepStep(table: string, parts: KeepParts, setup: StepSetup): Step {
     if (item.key === '') return node.refuse(withoutKey(item, discarded));
     if (item.value === null && failsAsBytes(item, node)) return;
     times?.put(node.state, item.key, null, item.timeMs);
-    // `scan` has already checked a total that it lends.
+    // `scan` has already checked a total that it lends, and one that is a number.
     const { lent } = item;
     if (lent !== undefined) return node.leave(keptDraft(table, item, lent, place));
-    const value = storable(item.value, 'the value');
+    const value = getsTotals && typeof item.value === 'number' ? item.value : storable(item.value, 'the value');
     const mayLack = plainTopics !== null && (node.state.limits.lacked ?? node.state.outdatedMs) !== undefined;
     const own = mayLack ? markedIfReplaced(item, plainTopics, node.state) : item;
     earlier?.add(withValue(own, value), node.state);
@@ -205,6 +207,8 @@ class KeptItem extends KeptOutput implements KeptValue {
     return lastingLetterOf(withValue(this.item, this.value), this.place);
   }
 }
+
+shareNumbers(new KeptItem('', new Item(null as never, null, '', 0), null, '', undefined), 'rankMs');
 
 const buildDraft: Build<Item, LentValue> = ({ source, detail }) => ({
   type: 'result',

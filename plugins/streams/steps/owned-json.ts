@@ -3,7 +3,7 @@
  * the value, or in another key's total, and the next `add` must not change those.
  */
 
-import { scalarCharsMax } from '../../../core/events/state/kept-values.ts';
+import { charsMaxOf } from '../../../core/events/state/kept-values.ts';
 
 /** The longest JSON of a character. */
 const ESCAPED_CHARS = 6;
@@ -33,7 +33,7 @@ export class OwnedJson {
       return value;
     }
     if (typeof value !== 'object' || value === null) {
-      this.charsMax += 1 + scalarCharsMax(value);
+      this.charsMax += 1 + charsMaxOf(value);
       return value === null || typeof value === 'boolean' || Number.isFinite(value) ? value : undefined;
     }
     const own = this.#owned.has(value) ? value : this.#copyOf(value);
@@ -60,7 +60,7 @@ export class OwnedJson {
       if (typeof item !== 'number') break;
       // The first case is the usual one in a long list, and needs no call.
       if (item >>> 0 === item && item < 10) chars += 2;
-      else if (item > -Infinity && item < Infinity) chars += 1 + scalarCharsMax(item);
+      else if (item > -Infinity && item < Infinity) chars += 1 + charsMaxOf(item);
       else break;
     }
     this.charsMax += chars;

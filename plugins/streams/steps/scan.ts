@@ -39,7 +39,7 @@ export const scan = {
             const { key, timeMs } = item;
             const cell = totals.cellOf(state, key);
             if (cell?.changedIn !== state.table.batch) checkPartition(key, node.partition);
-            const before = seed.orStored(totals.valueIn(cell, timeMs));
+            const before = totals.valueIn(cell, timeMs, seed.value);
             const isObject = typeof before === 'object';
             // `keep` would discard a total without a key, and a discard needs its own copy.
             const lends = isOnlyKept && key !== '';

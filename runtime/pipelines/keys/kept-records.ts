@@ -116,17 +116,17 @@ export class KeptRecords implements CommitPart {
     const mayForward = this.#options.intake.store.isShared || this.#hasForwarded;
     let count = 0;
     const kept = batchOf(commit)?.kept;
-    // The entries of a Map would each be an array.
-    for (const key of kept?.keys() ?? []) {
+    // An iterator would allocate for each key and change.
+    kept?.forEach(({ changes }, key) => {
       let hasRecord = false;
-      for (const change of kept?.get(key)?.changes ?? []) {
-        count += this.#recordsOf(change);
-        hasRecord ||= change.type !== 'window';
+      for (let at = 0; at < changes.length; at += 1) {
+        count += this.#recordsOf(changes[at] as KeptChange);
+        hasRecord ||= changes[at]?.type !== 'window';
       }
-      if (mayForward || !hasRecord) continue;
+      if (mayForward || !hasRecord) return;
       if (keys.has(key)) count -= 1;
       else keys.add(key);
-    }
+    });
     return count;
   }
 
@@ -140,15 +140,14 @@ export class KeptRecords implements CommitPart {
 
   #addKept(kept: KeptChanges, draft: Draft, records: KeyStore, only: readonly number[] | undefined): void {
     const { isShared } = this.#options.intake.store;
-    for (const key of kept.keys()) {
-      const { from, changes = [] } = kept.get(key) ?? {};
+    kept.forEach(({ from, changes }, key) => {
       const drafted = this.#keyIn(draft, key, records);
       const isHere = drafted.lastForwarded === undefined && (!isShared || this.#claim(drafted.home, draft, only));
-      for (const change of changes) {
-        if (isHere) this.#apply(change, drafted, draft);
-        else this.#forward(change, String(from), drafted, draft);
+      for (let at = 0; at < changes.length; at += 1) {
+        if (isHere) this.#apply(changes[at] as KeptChange, drafted, draft);
+        else this.#forward(changes[at] as KeptChange, String(from), drafted, draft);
       }
-    }
+    });
   }
 
   /** The reply follows the commit that applies it. @returns whether it is committed, here or on its way home */

@@ -49,6 +49,7 @@ import type { StepThrow } from './step-reports.ts';
 const BYTES_MAX = 8 << 20;
 /** The loop asks whether its turn is over in each new millisecond. A test may have stopped that clock, so it also asks after so many events. */
 const UNASKED_MAX = 32;
+const NO_TIMES: Float64Array = new Float64Array();
 /** Stands for the event of a plain record, which has no trace to pass on. */
 const UNTRACED: CloudEvent = { specversion: '1.0', id: '', source: '', type: '' };
 
@@ -144,8 +145,10 @@ class BatchRun implements BatchResult {
   readonly #applier: Applier;
   readonly #undoBatch: () => void;
   readonly #endMs: number;
-  /** For each stored event that is done: its time, or the event, whose time is only parsed if something is emitted. */
-  readonly #times: (number | Delivery)[] = [];
+  /** The stored events that are done: the times of the plain records, and the others, whose times are only parsed if something is emitted. */
+  #recordTimes = NO_TIMES;
+  #records = 0;
+  readonly #others: Delivery[] = [];
   /** When the event at hand has begun. */
   #nowMs = 0;
   /** Whether an event that still counts has noted them. They change only while the loop waits. */
@@ -264,14 +267,15 @@ class BatchRun implements BatchResult {
       if (record === null || read === undefined || replayClock?.beforeRecord(record.writtenMs, state) === false)
         return this.#outputsOf(events.delivery(), state, prepared?.[events.at]);
       const { limits } = state.only as StateTable;
-      this.#nowMs = seams.clock.now();
+      const nowMs = seams.clock.now();
+      this.#nowMs = nowMs;
       onEvent?.(events.offset);
       if (!this.#hasNotedFeeders) clocks?.beforeEvent(state);
       this.#hasNotedFeeders = true;
       // See `writtenMsOf`. Only a timestamp before the event's time limits it, so most records need not tell whose they are.
       limits.writtenMs = record.writtenMs < record.timeMs && RECORD in record.cause.event ? Infinity : record.writtenMs;
       limits.inputStoredMs = null;
-      chain.begin(state, this.#nowMs);
+      chain.begin(state, nowMs);
       chain.inputs[0] = 1;
       scope.topic = record.topic;
       scope.place = record;
@@ -312,7 +316,10 @@ class BatchRun implements BatchResult {
   #markDone(events: InputEvents, input: number, record: RangeCursor | null): Next {
     const { output } = this;
     this.done[input] = events.at + 1;
-    if (events.offset >= 0) this.#times.push(record?.timeMs ?? events.delivery());
+    if (record !== null) {
+      if (this.#records === this.#recordTimes.length) this.#recordTimes = grown(this.#recordTimes, 8 + this.#records);
+      this.#recordTimes[this.#records++] = record.timeMs;
+    } else if (events.offset >= 0) this.#others.push(events.delivery());
     const isFull = this.#givenUp === FAILED_MAX || output.bytes + (output.kept?.chars ?? 0) >= BYTES_MAX;
     return isFull ? 'end batch' : 'next event';
   }
@@ -327,11 +334,8 @@ class BatchRun implements BatchResult {
       else if (count > 0) output.events.push(partOf(events, 0, count));
     }
     if (output.emitted.length === 0) return;
-    output.inputTimes = new Float64Array(this.#times.length);
-    for (let at = 0; at < this.#times.length; at += 1) {
-      const one = this.#times[at] as number | Delivery;
-      output.inputTimes[at] = typeof one === 'number' ? one : timeMsOf(one);
-    }
+    output.inputTimes = grown(this.#recordTimes.subarray(0, this.#records), this.#others.length);
+    output.inputTimes.set(this.#others.map(timeMsOf), this.#records);
   }
 
   // An event that is undone
@@ -463,4 +467,10 @@ function savepointOf({ states }: Batch): () => void {
   return () => {
     for (const undo of undos) undo();
   };
+}
+
+function grown(times: Float64Array, more: number): Float64Array {
+  const larger = new Float64Array(times.length + more);
+  larger.set(times);
+  return larger;
 }

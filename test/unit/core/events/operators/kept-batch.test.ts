@@ -8,7 +8,7 @@ import {
   type KeptValue,
   keptText,
   placeOfKey,
-  scalarCharsMax,
+  charsMaxOf,
   storedKeyOf,
 } from '../../../../../core/events/state/kept-values.ts';
 import { pageRange } from '../../../../../core/events/store/ordered-store.ts';
@@ -98,8 +98,8 @@ t('no key of one table is a key of another, and a page of the unnamed one has no
 
 t('the bound of a scalar is never below the length of its JSON', () => {
   const all = [null, false, -0, 9, 10, 999, 1000, 999_999, 1e6, 1e21, -1, 0.5, -0.0000012345678901234567];
-  for (const value of all) assert.ok(scalarCharsMax(value) >= JSON.stringify(value).length, String(value));
-  assert.is(scalarCharsMax(0), 1);
+  for (const value of all) assert.ok(charsMaxOf(value) >= JSON.stringify(value).length, String(value));
+  assert.is(charsMaxOf(0), 1);
 });
 
 t.run();
