@@ -53,6 +53,9 @@ export interface OpenBatch extends Pick<BatchHeader, 'recordCount' | 'baseTimeMs
 
 /** Room for the length of a record; nearly all have between 64 and 8191 bytes. */
 const LENGTH_BYTES = 2;
+/** The numbers below these take one byte, and two. */
+export const ONE_BYTE = 1 << 6;
+const TWO_BYTES = 1 << 13;
 const VARINT_BYTES_MAX = 8;
 /** What a record has before its key. There is always room for that after the last record. */
 const START_BYTES_MAX = LENGTH_BYTES + 1 + 2 * VARINT_BYTES_MAX;
@@ -84,13 +87,18 @@ export class BatchBuffer {
     bytes[at] = 0;
     // The records of a commit have one time.
     bytes[at + 1] = 0;
-    if (timeMs === this.#baseTimeMs) return putVarint(bytes, at + 2, offsetDelta);
-    return putVarint(bytes, putVarint(bytes, at + 1, timeMs - this.#baseTimeMs), offsetDelta);
+    const next = timeMs === this.#baseTimeMs ? at + 2 : putVarint(bytes, at + 1, timeMs - this.#baseTimeMs);
+    if (offsetDelta < 0 || offsetDelta >= ONE_BYTE) return putVarint(bytes, next, offsetDelta);
+    bytes[next] = offsetDelta << 1;
+    return next + 1;
   }
 
   /** @throws BatchTooLargeError */
   endRecord(at: number, timeMs: number): void {
-    const end = this.putLength(this.end, LENGTH_BYTES, at);
+    const length = at - this.end - LENGTH_BYTES;
+    const fits = length >= ONE_BYTE && length < TWO_BYTES;
+    if (fits) this.#words.setUint16(this.end, 0x80 | ((length << 1) & 0x7f) | ((length >>> 6) << 8), true);
+    const end = fits ? at : this.putBefore(this.end, LENGTH_BYTES, at, length);
     if (end > BATCH_BYTES_MAX) throw new BatchTooLargeError(end);
     if (this.count === 0 || timeMs > this.#maxTimeMs) this.#maxTimeMs = timeMs;
     if (end + START_BYTES_MAX > this.#size) this.#enlarge(end + START_BYTES_MAX);
@@ -111,18 +119,10 @@ export class BatchBuffer {
     this.#use(larger);
   }
 
-  /** Fills the `reserved` bytes at `place` with the count of those that follow them up to `end`. @returns where these end now */
-  putLength(place: number, reserved: number, end: number): number {
-    const length = end - place - reserved;
-    if (reserved === 1 && length < 1 << 6) this.#bytes[place] = length << 1;
-    else if (reserved === 2 && length >= 1 << 6 && length < 1 << 13) {
-      this.#bytes[place] = (length << 1) | 0x80;
-      this.#bytes[place + 1] = length >>> 6;
-    } else return this.putBefore(place, reserved, end, length);
-    return end;
-  }
-
-  /** The same with any number that is not negative. What follows moves if the number needs more or fewer bytes. */
+  /**
+   * Fills the `reserved` bytes at `place` with a number that is not negative. What follows them up to `end` moves if it needs more or
+   * fewer. @returns where that ends now
+   */
   putBefore(place: number, reserved: number, end: number, value: number): number {
     const more = varintBytes(value) - reserved;
     if (more !== 0) this.reach(end + more).copyWithin(place + reserved + more, place + reserved, end);
@@ -137,25 +137,19 @@ export class BatchBuffer {
   /** Writes a text as UTF-8, with the count of its bytes in front. */
   putText(at: number, text: string): number {
     const { length } = text;
-    if (length > SHORT_TEXT) return this.#putAnyText(at, text);
-    const bytes = at + 1 + length > this.#size ? this.reach(at + 1 + length) : this.#bytes;
-    let all = 0;
-    for (let index = 0; index < length; index++) {
+    const end = at + VARINT_BYTES_MAX + 3 * length;
+    const bytes = end > this.#size ? this.reach(end) : this.#bytes;
+    // Nearly all strings have one byte per character.
+    const start = length < ONE_BYTE ? at + 1 : putVarint(bytes, at, length);
+    if (length < ONE_BYTE) bytes[at] = length << 1;
+    let all = length > SHORT_TEXT ? 0x80 : 0;
+    for (let index = 0; index < length && all < 0x80; index++) {
       const unit = text.charCodeAt(index);
       all |= unit;
-      bytes[at + 1 + index] = unit;
+      bytes[start + index] = unit;
     }
-    bytes[at] = length * 2;
-    return all > 0x7f ? this.#putAnyText(at, text) : at + 1 + length;
-  }
-
-  #putAnyText(at: number, text: string): number {
-    // Nearly all strings have one byte per character.
-    const end = at + VARINT_BYTES_MAX + 3 * text.length;
-    const bytes = end > this.#size ? this.reach(end) : this.#bytes;
-    const start = putVarint(bytes, at, text.length);
-    const size = encode.call(bytes, text, start);
-    return size === text.length ? start + size : this.putLength(at, start - at, start + size);
+    const size = all < 0x80 ? length : encode.call(bytes, text, start);
+    return size === length ? start + size : this.putBefore(at, start - at, start + size, size);
   }
 
   /**
@@ -278,7 +272,7 @@ function putVarint(bytes: Buffer, start: number, value: number): number {
 
 /** The encoded size of a non-negative number. */
 function varintBytes(value: number): number {
-  if (value < 1 << 13) return value < 1 << 6 ? 1 : 2;
+  if (value < TWO_BYTES) return value < ONE_BYTE ? 1 : 2;
   let size = 1;
   for (let rest = value; rest > 0x3f; rest = Math.floor(rest / 128)) size += 1;
   return size;

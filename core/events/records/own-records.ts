@@ -5,7 +5,7 @@
  * They are encoded before they are queued, so their exact size is known, and the batch gets its producer when it is sent.
  */
 
-import { BatchBuffer, type OpenBatch } from '../batch-bytes/batch-buffer.ts';
+import { BatchBuffer, ONE_BYTE, type OpenBatch } from '../batch-bytes/batch-buffer.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { ATTRIBUTE_PREFIX, CONTENT_TYPE } from '../envelope/kafka-binding.ts';
 import type { RecordStamp } from '../envelope/short-entry.ts';
@@ -32,8 +32,6 @@ const ESCAPES = Array.from({ length: 0x80 }, (_, unit) => {
   const json = JSON.stringify(String.fromCharCode(unit)).slice(1, -1);
   return unit < 0x20 || unit === QUOTE || unit === BACKSLASH ? json : undefined;
 });
-/** The lengths below this take one byte. */
-const ONE_BYTE = 64;
 
 /** Each text with its length, as a record has the names and values of its headers. @param count  of the headers, if these are the first */
 function headerBytes(texts: readonly string[], count?: number): Uint8Array {
@@ -133,9 +131,9 @@ function putEntryKey(buffer: BatchBuffer, begin: number, lead: string, name: str
     size += ESCAPES[unit & 0x7f]?.length ?? 1;
   }
   if (all > 0x7f) return buffer.putText(begin, `${lead}${JSON.stringify(name)}]`);
-  const reserved = size < ONE_BYTE ? 1 : 2;
-  const bytes = buffer.reach(begin + reserved + size);
-  let at = begin + reserved;
+  let at = size < ONE_BYTE ? begin + 1 : buffer.putCount(begin, size);
+  const bytes = buffer.reach(at + size);
+  if (size < ONE_BYTE) bytes[begin] = size << 1;
   for (let index = 0; index < lead.length; index++) bytes[at++] = lead.charCodeAt(index);
   bytes[at++] = QUOTE;
   for (let index = 0; index < name.length; index++) {
@@ -146,7 +144,7 @@ function putEntryKey(buffer: BatchBuffer, begin: number, lead: string, name: str
   }
   bytes[at++] = QUOTE;
   bytes[at++] = CLOSE_LIST;
-  return buffer.putLength(begin, reserved, at);
+  return at;
 }
 
 /** Events, such as position notes, beside such records. */

@@ -99,18 +99,29 @@ interface Row {
   readonly status: Status;
   readonly number: number;
   readonly next: Map<string, Row>;
+  /** 1 for each sum of `StatusCounts` that has this status. */
+  readonly sums: Readonly<Record<'credits' | 'creditsAside' | 'unfinished' | 'active' | 'out', number>>;
 }
 
 const STATUSES = Object.keys(TRANSITIONS) as readonly Status[];
 const ROWS = Object.fromEntries(
-  STATUSES.map((status, number) => [status, { status, number, next: new Map() }]),
+  STATUSES.map((status, number) => [status, { status, number, next: new Map(), sums: sumsOf(status) }]),
 ) as Readonly<Record<Status, Row>>;
 for (const status of STATUSES) {
   for (const [input, to] of Object.entries(TRANSITIONS[status])) ROWS[status].next.set(input, ROWS[to]);
 }
 
-/** Each start asks for the sum of these. */
-const [RUNNING, STALE, REVOKED] = [ROWS.running.number, ROWS.stale.number, ROWS.revoked.number];
+function sumsOf(status: Status): Row['sums'] {
+  const among = (...some: Status[]): number => Number(some.includes(status));
+  const active = among('running', 'stale', 'revoked');
+  return {
+    credits: 1 - among('new', 'done'),
+    creditsAside: among('parked', 'blocked', 'delayed'),
+    unfinished: 1 - among('new', 'done', 'armed', 'overdue'),
+    active,
+    out: active + among('committing'),
+  };
+}
 
 /** Backoffs that double reach a long one before they add up to this. Others may stay short for ever. */
 const BACKOFFS_MS_MAX = 3000;
@@ -231,11 +242,6 @@ export function eventCount(all: readonly PendingEvent[]): number {
 /** A number for each status, which you read by its name. */
 class Tally {
   readonly byRow = new Float64Array(STATUSES.length);
-
-  move(from: Row, to: Row, count: number): void {
-    (this.byRow[from.number] as number) -= count;
-    (this.byRow[to.number] as number) += count;
-  }
 }
 for (const { status, number } of Object.values(ROWS)) {
   Object.defineProperty(Tally.prototype, status, {
@@ -254,6 +260,16 @@ export class StatusCounts {
   readonly events = new Tally() as ByStatus;
   /** Counts only the events that hold a credit. */
   readonly withCredit = new Tally() as ByStatus;
+  /** Counts the events whose offsets are not committed. */
+  credits = 0;
+  /** Counts the credits of parked, blocked and delayed events. */
+  creditsAside = 0;
+  /** Counts the events, and the timers in the queues of their keys, that are not finished. */
+  unfinished = 0;
+  /** Counts the events that keep their keys busy: those that run, and those whose results will be discarded. */
+  active = 0;
+  /** Counts the events that the runner or the committer has. */
+  out = 0;
   /** Counts the events that are in the index. */
   stored = 0;
   storedBytes = 0;
@@ -267,48 +283,33 @@ export class StatusCounts {
     if (to === undefined) throw this.#violation({ from: from.status, input });
     event.row = to;
     event.status = to.status;
-    this.events.move(from, to, event.count);
-    if (event.hasCredit) this.withCredit.move(from, to, event.count);
+    const { count } = event;
+    (this.events.byRow[from.number] as number) -= count;
+    (this.events.byRow[to.number] as number) += count;
+    this.unfinished += count * (to.sums.unfinished - from.sums.unfinished);
+    this.active += count * (to.sums.active - from.sums.active);
+    this.out += count * (to.sums.out - from.sums.out);
+    if (event.hasCredit) this.#moveCredits(from, to, count);
     else if (to === ROWS.done) this.#countStored(event, -1);
   }
 
   store(event: PendingEvent, stored: StoredEvent): void {
-    if (event.hasCredit) this.withCredit.move(event.row, ROWS.new, 1);
+    if (event.hasCredit) this.#moveCredits(event.row, ROWS.new, 1);
     this.#countStored(event, -1);
     event.stored = stored;
     this.#countStored(event, 1);
   }
 
-  /** Counts the events whose offsets are not committed. */
-  get credits(): number {
-    return 0 - this.withCredit.new - this.withCredit.done;
-  }
-
-  /** Counts the events, and the timers in the queues of their keys, that are not finished. */
-  get unfinished(): number {
-    const { events } = this;
-    return 0 - events.new - events.done - events.armed - events.overdue;
+  #moveCredits(from: Row, to: Row, count: number): void {
+    (this.withCredit.byRow[from.number] as number) -= count;
+    (this.withCredit.byRow[to.number] as number) += count;
+    this.credits += count * (to.sums.credits - from.sums.credits);
+    this.creditsAside += count * (to.sums.creditsAside - from.sums.creditsAside);
   }
 
   /** Counts the events that have left, in any way. */
   get finished(): number {
     return this.events.done;
-  }
-
-  /** Counts the credits of parked, blocked and delayed events. */
-  get creditsAside(): number {
-    return this.withCredit.parked + this.withCredit.blocked + this.withCredit.delayed;
-  }
-
-  /** Counts the events that keep their keys busy: those that run, and those whose results will be discarded. */
-  get active(): number {
-    const { byRow } = this.events;
-    return (byRow[RUNNING] as number) + (byRow[STALE] as number) + (byRow[REVOKED] as number);
-  }
-
-  /** Counts the events that the runner or the committer has. */
-  get out(): number {
-    return this.active + this.events.committing;
   }
 
   /** Counts the stored events that are due. Their offsets are committed, but they are still part of the backlog. */

@@ -33,8 +33,8 @@ export interface Driver {
   readonly isMomentary?: boolean;
   /** Whether that work waits for an unavailable service. */
   readonly hasOutage?: boolean;
-  /** Whether all its events have their results, and it has nothing else to do before those are committed. */
-  readonly awaitsOnlyCommit?: boolean;
+  /** Whether it needs no step between the start of its events and the end of their commit. */
+  readonly isPlain?: boolean;
   /** How many results a commit should wait for. It is above 1 only while the next one comes within moments, without any commit. */
   readonly resultsPerCommit?: number;
   /** How many events that wait for their commit need no credit. */

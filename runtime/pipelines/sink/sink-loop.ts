@@ -24,6 +24,8 @@ interface Pass {
   indexMs: number | null;
 }
 
+const newPass = (): Pass => ({ waitsForDisk: false, mayStart: false, isBlocked: false, indexMs: null });
+
 /** What a part does after every change. */
 interface SinkStep {
   step?(now: Instant, pass: Pass): void;
@@ -67,6 +69,24 @@ export class SinkLoop {
     }
   }
 
+  /** The outcome of a batch is a change too. So if all that has arrived starts at once, the other steps can wait for it. */
+  onArrived(): void {
+    const { counts, totals } = this.#scheduler;
+    const { intake, options } = this.#parts;
+    const isUsual = this.#sink.driver.isPlain === true && this.#loads === intake.loads && this.#sink.isRunning;
+    const { queued } = counts;
+    if (!isUsual || queued === 0 || queued !== totals.unfinished) return this.onChange();
+    try {
+      this.#start(instantOf(options.seams.clock), newPass());
+    } catch (error) {
+      if (!intake.haltIfBug(error)) throw error;
+      return;
+    }
+    if (counts.running !== queued) return this.onChange();
+    this.#monitor.watch();
+    this.wake();
+  }
+
   onOutcomes(outcomes: readonly Outcome[]): void {
     const { fates, intake } = this.#parts;
     if (this.#sink.closing.aborted) return;
@@ -85,7 +105,10 @@ export class SinkLoop {
   #onlyCommit(): boolean {
     const { committer, intake } = this.#parts;
     const { driver, isRunning } = this.#sink;
-    if (!isRunning || driver.awaitsOnlyCommit !== true) return false;
+    const { counts, totals } = this.#scheduler;
+    if (!isRunning || driver.isPlain !== true) return false;
+    const { committing } = counts;
+    if (committing === 0 || totals.unfinished !== committing) return false;
     committer.gathers = driver.resultsPerCommit ?? 1;
     committer.run();
     if (!committer.isCommitting) return false;
@@ -104,7 +127,7 @@ export class SinkLoop {
 
   #runSteps(): void {
     const now = instantOf(this.#parts.options.seams.clock);
-    const pass: Pass = { waitsForDisk: false, mayStart: false, isBlocked: false, indexMs: null };
+    const pass = newPass();
     let waitMs = Infinity;
     for (const one of this.#steps) one.step?.(now, pass);
     for (const one of this.#steps) waitMs = Math.min(waitMs, one.waitMs?.(now, pass) ?? Infinity);

@@ -366,6 +366,10 @@ export class Sink implements IntakeReader {
     if (this.isAttached) this.#loop.onChange();
   }
 
+  onArrived(): void {
+    if (this.isAttached) this.#loop.onArrived();
+  }
+
   watchOnce(listener: () => void): void {
     this.#loop.watchOnce(listener);
   }

@@ -133,10 +133,8 @@ export class StreamLoop implements Driver {
     return 'taken';
   };
 
-  get awaitsOnlyCommit(): boolean {
-    const { totals, counts } = this.#scheduler;
-    const hasOtherWork = this.runner.calls !== null || this.#sink.parts.path.guard?.isActive === true;
-    return counts.committing > 0 && totals.unfinished === counts.committing && !hasOtherWork;
+  get isPlain(): boolean {
+    return this.runner.calls === null && this.#sink.parts.path.guard?.isActive !== true;
   }
 
   get resultsPerCommit(): number {

@@ -130,7 +130,9 @@ export class StateMirror {
   #store: OrderedStore = memoryStore();
   #records: KeyStore;
   #standingOf: StandingRule | undefined;
-  #status: 'unopened' | 'absent' | 'loading' | 'ready';
+  #status: Status = 'unopened';
+  /** Only read it. */
+  isReady = false;
   /** What the store needs before it is loaded. */
   #repair: 'clear' | 'reopen' | null = null;
   #readErrors = { count: 0, lastMs: -Infinity };
@@ -158,12 +160,13 @@ export class StateMirror {
   constructor(options: MirrorOptions, listener: MirrorListener) {
     this.#options = options;
     this.#listener = listener;
-    this.#status = options.topic === null ? 'ready' : 'unopened';
+    this.#enter(options.topic === null ? 'ready' : 'unopened');
     this.#records = this.#recordsOf(noRecords());
   }
 
-  get isReady(): boolean {
-    return this.#status === 'ready' || this.#status === 'absent';
+  #enter(status: Status): void {
+    this.#status = status;
+    this.isReady = status === 'ready' || status === 'absent';
   }
 
   get isClosed(): boolean {
@@ -359,7 +362,7 @@ export class StateMirror {
     }
     if (runsExpensiveChecks()) this.#recount();
     if (this.isReady && this.unsavedBytes > 0) await this.#write().catch(() => {}); // the same
-    this.#status = 'unopened';
+    this.#enter('unopened');
     await this.#store.close().catch(() => {});
   }
 
@@ -369,7 +372,7 @@ export class StateMirror {
     signal.throwIfAborted();
     if (this.#status === 'unopened' || this.#status === 'absent') {
       if ((await this.#options.topic?.own.find()) == null) {
-        this.#status = 'absent';
+        this.#enter('absent');
         return;
       }
       this.#beginLoading(null);
@@ -394,7 +397,7 @@ export class StateMirror {
     const homes = this.#options.isShared ? null : Object.keys(this.counts.partitions).map(Number);
     const gap = this.clockGap.onLoaded(clock.now(), homes);
     if (gap !== null) log.warn(gap);
-    this.#status = 'ready';
+    this.#enter('ready');
     this.loading = null;
     this.#listener.onLoaded();
   }
@@ -402,7 +405,7 @@ export class StateMirror {
   /** @param reason  why the store has to be rebuilt; null if it is only opened */
   #beginLoading(reason: string | null): void {
     const { seams, topic } = this.#options;
-    this.#status = 'loading';
+    this.#enter('loading');
     this.loading = { sinceMs: seams.clock.elapsedMs(), reason, share: 0 };
     if (reason !== null) seams.log.warn(`rebuilding its store of keys from topic ${topic?.name}: ${reason}`);
   }
@@ -669,3 +672,5 @@ function requireTrust(read: TopicRead, found: TopicFindings): void {
   const reason = reasonToRebuild(read, found);
   if (reason !== null) throw new OutdatedStore(reason);
 }
+
+type Status = 'unopened' | 'absent' | 'loading' | 'ready';

@@ -110,6 +110,8 @@ export interface IntakeReader {
   onLeaving(): void;
   /** The scheduler has more to do. */
   onChange(): void;
+  /** The change that follows a pull. */
+  onArrived(): void;
   /** The events of this partition that are out have been revoked. */
   onDropped(partition: number): void;
   /** Marks of cancels have been loaded, which may cover events that the scheduler holds. */
@@ -809,7 +811,7 @@ export class Intake {
     this.#marks.onRead();
     const tookMs = this.#pullMs + this.#options.seams.clock.elapsedMs() - now.elapsedMs;
     this.#pullSize.onDone(countIn(arrived), { tookMs, allowedMs: TURN_MS });
-    this.#reader?.onChange();
+    this.#reader?.onArrived();
     return true;
   }
 

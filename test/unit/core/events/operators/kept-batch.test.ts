@@ -4,11 +4,11 @@ import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts
 import { KeptBatch } from '../../../../../core/events/operators/kept-batch.ts';
 import { effectOf } from '../../../../../core/events/results/kept-changes.ts';
 import {
+  charsMaxOf,
   EXPIRY_RANK,
   type KeptValue,
   keptText,
   placeOfKey,
-  charsMaxOf,
   storedKeyOf,
 } from '../../../../../core/events/state/kept-values.ts';
 import { pageRange } from '../../../../../core/events/store/ordered-store.ts';
