@@ -50,7 +50,7 @@ export interface Plugin {
   readonly name: string;
   /** The plugin's version, which other plugins can check with `requires`. */
   readonly version?: string;
-  /** The supported Threadkeeper versions, as an npm range (`^0.2.0`). Other versions refuse to load the plugin. */
+  /** The supported Threadkeeper versions, as an npm range (`^0.3.0`). Other versions refuse to load the plugin. */
   readonly engine?: string;
   /**
    * Plugins that must be loaded first, as a map from name to version range (`*` for any). Their hooks run before this

@@ -13,7 +13,7 @@ export default definePlugin({
   // For plugins that require this one.
   version: '1.0.0',
   // The versions of Threadkeeper that it works with; others refuse to load it. The same range as in `peerDependencies`.
-  engine: '^0.2.0',
+  engine: '^0.3.0',
   // Options of the plugin itself: `"plugins": [["threadkeeper-plugin-template", { … }]]`.
   options: fields({ station: text('home') }),
   apply(host, { station }) {

@@ -38,9 +38,9 @@ t('its own test passes', async () => {
   assert.match(stdout, /^# fail 0$/m);
 });
 
-t('it asks for ^0.2.0 as its engine and as its peer, and npm installs it beside this version', async () => {
-  assert.match(readFileSync(join(copy, 'index.js'), 'utf8'), "engine: '^0.2.0'");
-  assert.is(JSON.parse(readFileSync(join(copy, 'package.json'), 'utf8')).peerDependencies.threadkeeper, '^0.2.0');
+t('it asks for ^0.3.0 as its engine and as its peer, and npm installs it beside this version', async () => {
+  assert.match(readFileSync(join(copy, 'index.js'), 'utf8'), "engine: '^0.3.0'");
+  assert.is(JSON.parse(readFileSync(join(copy, 'package.json'), 'utf8')).peerDependencies.threadkeeper, '^0.3.0');
   // npm judges a peer by its name and version. Our dependencies would need a registry.
   const cwd = join(project.path, 'installed');
   mkdirSync(join(cwd, 'peer'), { recursive: true });

@@ -19,6 +19,8 @@ export interface IntendedChange {
   readonly manual?: readonly string[];
   /** Programs in `examples`, such as `01-handler`. They share a process, so today's take the place of the release's. */
   readonly examples?: readonly string[];
+  /** Files of the release in which the upgrade step replaces a text. */
+  readonly edits?: readonly { readonly file: string; readonly from: string; readonly to: string }[];
 }
 
 export interface Correction {

@@ -18,6 +18,13 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     examples: ['13-znode-watch'],
   },
   {
+    change: 'That range excludes 0.3.0',
+    manual: [
+      'programs/plugin template: it asks for ^0.2.0 as its engine and as its peer, and npm installs it beside this version',
+    ],
+    edits: [{ file: 'examples/threadkeeper-plugin-template/index.js', from: '^0.2.0', to: '^0.3.0' }],
+  },
+  {
     change: 'have lost their type parameter `Ack`',
     types: [/\.consumer<>: /, /^(AsyncDisposable|AsyncGenerator)\./],
   },

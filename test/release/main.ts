@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Command, InvalidArgumentError } from 'commander';
@@ -150,6 +150,8 @@ async function runLastManual(builds: Builds): Promise<void> {
   await redirectRelease({ ...builds, copy }, [...INTENDED_CHANGES.flatMap(({ manual = [] }) => manual), ...TOO_SLOW]);
   for (const name of INTENDED_CHANGES.flatMap(({ examples = [] }) => examples))
     cpSync(join(builds.change, `dist/examples/${name}.js`), join(copy, `dist/examples/${name}.js`));
+  for (const { file, from, to } of INTENDED_CHANGES.flatMap(({ edits = [] }) => edits))
+    writeFileSync(join(copy, file), readFileSync(join(copy, file), 'utf8').replaceAll(from, to));
 
   const jobs = options.jobs === undefined ? [] : ['--jobs', options.jobs];
   const runner = spawn(process.execPath, [join(copy, 'dist/test/run.js'), ...jobs, ...files], {

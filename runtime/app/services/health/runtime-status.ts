@@ -26,7 +26,7 @@ export interface ReplicaPorts
 
 /** The status of a runtime's replicas and pipelines, as plain data. */
 export interface RuntimeStatus {
-  /** The version of Threadkeeper in the process that responds, such as `0.2.0`. */
+  /** The version of Threadkeeper in the process that responds, such as `0.3.0`. */
   readonly version?: string;
   /** What is wrong, the worst first. Empty if all is well. */
   readonly findings?: readonly Finding[];

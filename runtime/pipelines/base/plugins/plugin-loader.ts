@@ -374,7 +374,7 @@ type Requirements = Pick<Plugin, 'engine' | 'requires'>;
 
 /**
  * Checks whether a plugin may be loaded: it must support this version of Threadkeeper, and the plugins that it requires must
- * have been loaded before it. Ranges are npm's (`^0.2.0`, `>=1 <3`, `*`); a pre-release of a version counts as that version.
+ * have been loaded before it. Ranges are npm's (`^0.3.0`, `>=1 <3`, `*`); a pre-release of a version counts as that version.
  * @throws Error that says what is missing, and which version is there instead
  */
 export function checkRequirements(
