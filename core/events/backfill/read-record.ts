@@ -85,7 +85,8 @@ export interface ReadEvent extends ReadPlace {
 export function withEvent(record: ReadRecord, { offset, timeMs, steps: names, ...place }: ReadEvent): ReadRecord {
   const known = sourceIn(record, place) ?? { ...place, steps: [], spans: [], begun: 0 };
   const { spans, begun } = known;
-  const steps = lowestOf([...known.steps, ...names.map((name) => [name, offset] as const)]);
+  const hasAll = names.every((name) => known.steps.some((step) => step[0] === name && step[1] <= offset));
+  const steps = hasAll ? known.steps : lowestOf([...known.steps, ...names.map((name) => [name, offset] as const)]);
   const at = indexAt(spans, timeMs);
   const [before, next] = [spans[at - 1], spans[at]];
   if (next !== undefined && next[0] <= timeMs)

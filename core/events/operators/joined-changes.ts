@@ -88,9 +88,14 @@ export class JoinedChanges {
 
   #writeShort(writer: OwnRecordWriter, ids: RecordIds): void {
     writer.begin(ids);
-    for (const [lead, { changes }] of this.#tables)
-      for (const { key, value } of changes.values())
+    for (const [lead, { changes }] of this.#tables) {
+      // An iterator would allocate for each change.
+      const list = changes instanceof Map ? [...changes.values()] : changes;
+      for (let at = 0; at < list.length; at += 1) {
+        const { key, value } = list[at] as TableChange;
         writer.addEntry(lead, key, value instanceof EntryText ? value.text : JSON.stringify(value));
+      }
+    }
   }
 
   #events(stamp: RecordStamp | null, { prefix, first }: RecordIds): CloudEvent[] {

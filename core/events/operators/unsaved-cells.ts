@@ -36,8 +36,16 @@ export class UnsavedCells {
   }
 
   #compact(): void {
-    // A cell that has left and come again is in there twice.
-    this.#cells = this.size === 0 ? [] : [...new Set(this.#cells.filter(({ flags }) => (flags & FLAGS.unsaved) !== 0))];
+    const cells = this.#cells;
+    let end = 0;
+    // A cell that has left and come again is in there twice. So each loses its flag until all are seen.
+    for (let at = 0; at < cells.length && end < this.size; at += 1) {
+      const cell = cells[at] as Cell;
+      if ((cell.flags & FLAGS.unsaved) !== 0) cells[end++] = cell;
+      cell.flags &= ~FLAGS.unsaved;
+    }
+    cells.length = end;
+    for (let at = 0; at < end; at += 1) (cells[at] as Cell).flags |= FLAGS.unsaved;
     this.#at = 0;
   }
 }

@@ -75,6 +75,7 @@ export abstract class RecordCursor implements RangeCursor {
 
 /** Its members are declared, so that each is written once. */
 class RecordCause implements Cause {
+  declare readonly source: string;
   declare readonly isTimeFilled: boolean;
   declare readonly isPartial: boolean;
   declare isEventUsed: boolean;
@@ -84,11 +85,12 @@ class RecordCause implements Cause {
   declare readonly valueEnd: number;
   declare private readonly place: RecordOrigin;
   declare private readonly pattern: HeaderPattern;
-  declare private builtId: string | undefined;
   declare private builtEvent: CloudEvent | undefined;
-  declare private builtAttributes: CloudEvent | undefined;
+  /** Its id alone, or all its attributes. */
+  declare private built: string | CloudEvent | undefined;
 
   constructor(record: RecordView, place: RecordOrigin, pattern: HeaderPattern, isTimeFilled: boolean) {
+    this.source = pattern.source;
     this.isTimeFilled = isTimeFilled;
     this.isEventUsed = false;
     this.body = record.body;
@@ -96,22 +98,17 @@ class RecordCause implements Cause {
     this.valueEnd = record.valueEnd;
     this.place = place;
     this.pattern = pattern;
-    this.builtId = undefined;
     this.builtEvent = undefined;
-    this.builtAttributes = undefined;
-  }
-
-  get source(): string {
-    return this.pattern.source;
+    this.built = undefined;
   }
 
   get id(): string {
-    this.builtId ??= this.builtAttributes?.id ?? this.pattern.textOf('id', this);
-    return this.builtId;
+    this.built ??= this.pattern.textOf('id', this);
+    return typeof this.built === 'string' ? this.built : this.built.id;
   }
 
   get time(): string {
-    return this.builtAttributes?.time ?? this.pattern.textOf('time', this);
+    return (typeof this.built === 'object' ? this.built.time : undefined) ?? this.pattern.textOf('time', this);
   }
 
   get event(): CloudEvent {
@@ -121,13 +118,13 @@ class RecordCause implements Cause {
   }
 
   get attributes(): CloudEvent {
-    if (this.builtAttributes === undefined) {
+    if (typeof this.built !== 'object') {
       const record = recordAt(this.body, this.begin);
       // The pattern knows only the record that has matched last.
       const read = this.pattern.matches(record) ? this.pattern.read(record, RANGE_KEYS) : null;
-      this.builtAttributes = (read as CloudEvent | null) ?? this.event;
+      this.built = (read as CloudEvent | null) ?? this.event;
     }
-    return this.builtAttributes;
+    return this.built;
   }
 
   /** Builds its event. Undefined unless that is written as the same record again, and has JSON that can be copied. */
