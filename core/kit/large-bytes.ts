@@ -34,7 +34,13 @@ function bytesOf(value: unknown, left: { values: number }, depth: number): numbe
   // This runs for each event, and `Object.values` would cost several times as much.
   for (const name in value) {
     if (left.values <= 0) break;
-    bytes += bytesOf((value as Record<string, unknown>)[name], left, depth + 1);
+    const member = (value as Record<string, unknown>)[name];
+    // Most members are strings and numbers.
+    if (typeof member === 'object') bytes += bytesOf(member, left, depth + 1);
+    else {
+      left.values -= 1;
+      bytes += typeof member === 'string' ? 16 + member.length : 8;
+    }
   }
   return bytes;
 }

@@ -194,9 +194,10 @@ class KeptItem extends KeptOutput implements KeptValue {
     this.key = item.key;
     this.value = value;
     this.rankMs = item.rankMs;
-    this.history = history;
     this.item = item;
     this.place = place;
+    // Most tables have none, and their values are then smaller.
+    if (history !== undefined) this.history = history;
   }
 
   get partial(): boolean {

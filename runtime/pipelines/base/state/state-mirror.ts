@@ -289,7 +289,7 @@ export class StateMirror {
     // A store that is being loaded gets them from the topic.
     this.attempt(() =>
       this.read((stored) => {
-        for (const record of records) stored.apply(record);
+        for (let at = 0; at < records.length; at += 1) stored.apply(records[at] as StoreRecord);
       }),
     );
     this.#listener.onRecords(records);
