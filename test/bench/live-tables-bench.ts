@@ -112,7 +112,7 @@ export async function liveTablesBench(options: BenchOptions): Promise<void> {
     .filter(Boolean)
     .join(' ');
   const head = ['', ...['measured', 'baseline'].slice(0, sides.length), 'aim'];
-  const text = ['## Live tables', showConditions(taken), method, markdownTable([head, ...rows])].join('\n\n');
+  const text = ['## Dashboards', showConditions(taken), method, markdownTable([head, ...rows])].join('\n\n');
   process.stdout.write(`${text}\n`);
   if (options.record) recordSection('live-tables', text);
   const writesMore = (row: string): boolean => {
