@@ -69,8 +69,9 @@ const KEPT_BYTES = 1 << 20;
 const encode: (text: string, at: number) => number = Buffer.prototype.write;
 
 export class BatchBuffer {
-  #bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
-  #words = wordsOf(this.#bytes);
+  /** `reach` may replace it. */
+  bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
+  #words = wordsOf(this.bytes);
   #size = FIRST_BYTES;
   /** Where the last whole record ends. */
   end = BATCH_HEADER_SIZE;
@@ -83,7 +84,7 @@ export class BatchBuffer {
     if (!Number.isInteger(timeMs) || Math.abs(timeMs) > TIME_MS_MAX) throw new RangeError(`${timeMs} is no time`);
     if (this.count === 0) this.#baseTimeMs = timeMs;
     const at = this.end + LENGTH_BYTES;
-    const bytes = this.#bytes;
+    const bytes = this.bytes;
     bytes[at] = 0;
     // The records of a commit have one time.
     bytes[at + 1] = 0;
@@ -109,13 +110,13 @@ export class BatchBuffer {
   /** The batch's memory, with room up to `end`. A text needs three times its length. @throws BatchTooLargeError */
   reach(end: number): Buffer {
     if (end > this.#size) this.#enlarge(end);
-    return this.#bytes;
+    return this.bytes;
   }
 
   #enlarge(end: number): void {
     if (end > 5 * BATCH_BYTES_MAX) throw new BatchTooLargeError(Math.floor(end / 3));
     const larger = Buffer.allocUnsafeSlow(Math.max(end, this.#size * 2));
-    larger.set(this.#bytes);
+    larger.set(this.bytes);
     this.#use(larger);
   }
 
@@ -124,24 +125,28 @@ export class BatchBuffer {
    * fewer. @returns where that ends now
    */
   putBefore(place: number, reserved: number, end: number, value: number): number {
-    const more = varintBytes(value) - reserved;
-    if (more !== 0) this.reach(end + more).copyWithin(place + reserved + more, place + reserved, end);
-    putVarint(this.#bytes, place, value);
+    let more = 1 - reserved;
+    for (let rest = value; rest >= ONE_BYTE; rest = Math.floor(rest / 128)) more += 1;
+    if (end + more > this.#size) this.#enlarge(end + more);
+    if (more !== 0) this.bytes.copyWithin(place + reserved + more, place + reserved, end);
+    putVarint(this.bytes, place, value);
     return end + more;
   }
 
   putCount(at: number, value: number): number {
-    return putVarint(this.reach(at + VARINT_BYTES_MAX), at, value);
+    if (at + VARINT_BYTES_MAX > this.#size) this.#enlarge(at + VARINT_BYTES_MAX);
+    return putVarint(this.bytes, at, value);
   }
 
   /** Writes a text as UTF-8, with the count of its bytes in front. */
   putText(at: number, text: string): number {
     const { length } = text;
     const end = at + VARINT_BYTES_MAX + 3 * length;
-    const bytes = end > this.#size ? this.reach(end) : this.#bytes;
+    const bytes = end > this.#size ? this.reach(end) : this.bytes;
     // Nearly all strings have one byte per character.
-    const start = length < ONE_BYTE ? at + 1 : putVarint(bytes, at, length);
+    const start = length < ONE_BYTE ? at + 1 : length < TWO_BYTES ? at + 2 : putVarint(bytes, at, length);
     if (length < ONE_BYTE) bytes[at] = length << 1;
+    else if (length < TWO_BYTES) this.#words.setUint16(at, 0x80 | ((length << 1) & 0x7f) | ((length >>> 6) << 8), true);
     let all = length > SHORT_TEXT ? 0x80 : 0;
     for (let index = 0; index < length && all < 0x80; index++) {
       const unit = text.charCodeAt(index);
@@ -161,7 +166,7 @@ export class BatchBuffer {
     const at = begin + lead.length;
     let end = at + 2 + prefix.length;
     for (let bound = 10; bound <= number; bound *= 10) end += 1;
-    const bytes = end > this.#size ? this.reach(end) : this.#bytes;
+    const bytes = end > this.#size ? this.reach(end) : this.bytes;
     bytes.set(lead, begin);
     bytes[at] = 2 * (end - at - 1);
     for (let index = 0; index < prefix.length; index++) bytes[at + 1 + index] = prefix.charCodeAt(index);
@@ -173,7 +178,7 @@ export class BatchBuffer {
   /** Writes a few bytes without a count. */
   putRaw(at: number, value: Uint8Array): number {
     const end = at + value.length;
-    const bytes = end > this.#size ? this.reach(end) : this.#bytes;
+    const bytes = end > this.#size ? this.reach(end) : this.bytes;
     for (let index = 0; index < value.length; index++) bytes[at + index] = value[index] as number;
     return end;
   }
@@ -216,7 +221,7 @@ export class BatchBuffer {
   /** A copy of the records so far. */
   take(): OpenBatch {
     const bytes = Buffer.allocUnsafeSlow(this.end);
-    this.#bytes.copy(bytes, BATCH_HEADER_SIZE, BATCH_HEADER_SIZE, this.end);
+    this.bytes.copy(bytes, BATCH_HEADER_SIZE, BATCH_HEADER_SIZE, this.end);
     return { bytes, recordCount: this.count, baseTimeMs: this.#baseTimeMs, maxTimeMs: this.#maxTimeMs };
   }
 
@@ -228,7 +233,7 @@ export class BatchBuffer {
   }
 
   #use(bytes: Buffer): void {
-    this.#bytes = bytes;
+    this.bytes = bytes;
     this.#words = wordsOf(bytes);
     this.#size = bytes.length;
   }
@@ -268,12 +273,4 @@ function putVarint(bytes: Buffer, start: number, value: number): number {
   for (; rest > 0x7f; rest >>>= 7) bytes[at++] = (rest & 0x7f) | 0x80;
   bytes[at] = rest;
   return at + 1;
-}
-
-/** The encoded size of a non-negative number. */
-function varintBytes(value: number): number {
-  if (value < TWO_BYTES) return value < ONE_BYTE ? 1 : 2;
-  let size = 1;
-  for (let rest = value; rest > 0x3f; rest = Math.floor(rest / 128)) size += 1;
-  return size;
 }

@@ -55,3 +55,15 @@ export function isShortEntry(event: CloudEvent): boolean {
   for (const name in event) if (name !== 'data') attributes += 1;
   return attributes === 5;
 }
+
+/** A value that another thread has encoded. Most are replaced before their commit, and are never parsed. */
+export class EntryText {
+  readonly text: string;
+  /** Why its thread has found that a user's operator must not store the value. */
+  readonly problem: string | null;
+
+  constructor(text: string, problem: string | null = null) {
+    this.text = text;
+    this.problem = problem;
+  }
+}

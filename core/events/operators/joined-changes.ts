@@ -4,7 +4,7 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { EncodedEntry, type RecordStamp, STATE_TYPE } from '../envelope/short-entry.ts';
+import { EncodedEntry, EntryText, type RecordStamp, STATE_TYPE } from '../envelope/short-entry.ts';
 import type { OwnRecords, OwnRecordWriter, RecordIds } from '../records/own-records.ts';
 import type { TableChange } from './state-table.ts';
 
@@ -20,18 +20,6 @@ interface JoinedTable {
   readonly partition: number;
   /** A list until a second batch changes the table, and then by key. */
   changes: readonly TableChange[] | Map<string, TableChange>;
-}
-
-/** A value that another thread has encoded. Most are replaced before their commit, and are never parsed. */
-export class EntryText {
-  readonly text: string;
-  /** Why its thread has found that a user's operator must not store the value. */
-  readonly problem: string | null;
-
-  constructor(text: string, problem: string | null = null) {
-    this.text = text;
-    this.problem = problem;
-  }
 }
 
 export class JoinedChanges {
@@ -88,14 +76,8 @@ export class JoinedChanges {
 
   #writeShort(writer: OwnRecordWriter, ids: RecordIds): void {
     writer.begin(ids);
-    for (const [lead, { changes }] of this.#tables) {
-      // An iterator would allocate for each change.
-      const list = changes instanceof Map ? [...changes.values()] : changes;
-      for (let at = 0; at < list.length; at += 1) {
-        const { key, value } = list[at] as TableChange;
-        writer.addEntry(lead, key, value instanceof EntryText ? value.text : JSON.stringify(value));
-      }
-    }
+    for (const [lead, { changes }] of this.#tables)
+      writer.addEntries(lead, changes instanceof Map ? [...changes.values()] : changes);
   }
 
   #events(stamp: RecordStamp | null, { prefix, first }: RecordIds): CloudEvent[] {

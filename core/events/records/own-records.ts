@@ -8,7 +8,7 @@
 import { BatchBuffer, ONE_BYTE, type OpenBatch } from '../batch-bytes/batch-buffer.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { ATTRIBUTE_PREFIX, CONTENT_TYPE } from '../envelope/kafka-binding.ts';
-import type { RecordStamp } from '../envelope/short-entry.ts';
+import { EntryText, type RecordStamp } from '../envelope/short-entry.ts';
 import { EventBatchWriter } from './event-batch-writer.ts';
 import { SHORT_LEAD } from './header-writer.ts';
 
@@ -32,6 +32,9 @@ const ESCAPES = Array.from({ length: 0x80 }, (_, unit) => {
   const json = JSON.stringify(String.fromCharCode(unit)).slice(1, -1);
   return unit < 0x20 || unit === QUOTE || unit === BACKSLASH ? json : undefined;
 });
+
+/** As in `\u0000`. */
+const ESCAPED_MAX = 6;
 
 /** Each text with its length, as a record has the names and values of its headers. @param count  of the headers, if these are the first */
 function headerBytes(texts: readonly string[], count?: number): Uint8Array {
@@ -84,15 +87,16 @@ export class OwnRecordWriter {
     this.#stampTo = this.#stampFrom;
   }
 
-  /**
-   * @param lead  its record's key is this, the JSON of `name`, and `]`
-   * @param json  undefined deletes the entry
-   */
-  addEntry(lead: string, name: string, json: string | undefined): void {
+  /** @param lead  a record's key is this, the JSON of the entry's key, and `]` */
+  addEntries(lead: string, entries: readonly { readonly key: string; readonly value: unknown }[]): void {
     const buffer = this.#buffer;
-    const valueAt = putEntryKey(buffer, buffer.beginRecord(this.#timeMs, buffer.count), lead, name);
-    const at = json === undefined ? buffer.putCount(valueAt, -1) : buffer.putText(valueAt, json);
-    buffer.endRecord(buffer.putNumbered(at, SHORT_LEAD, this.#idPrefix, this.#idNumber++), this.#timeMs);
+    for (let index = 0; index < entries.length; index += 1) {
+      const { key, value } = entries[index] as (typeof entries)[number];
+      const json: string | undefined = value instanceof EntryText ? value.text : JSON.stringify(value);
+      const valueAt = putEntryKey(buffer, buffer.beginRecord(this.#timeMs, buffer.count), lead, key);
+      const at = json === undefined ? buffer.putCount(valueAt, -1) : buffer.putText(valueAt, json);
+      buffer.endRecord(buffer.putNumbered(at, SHORT_LEAD, this.#idPrefix, this.#idNumber++), this.#timeMs);
+    }
   }
 
   /** @param type  from `typeHeadersOf` @param text  null deletes the key */
@@ -122,28 +126,28 @@ export class OwnRecordWriter {
 
 /** Writes the key without building it. */
 function putEntryKey(buffer: BatchBuffer, begin: number, lead: string, name: string): number {
-  let size = lead.length + '""]'.length;
+  const endMax = begin + 2 + lead.length + ESCAPED_MAX * name.length + '""]'.length;
+  const bytes = endMax > buffer.bytes.length ? buffer.reach(endMax) : buffer.bytes;
+  let at = begin + 1;
   let all = 0;
-  for (let index = 0; index < lead.length; index++) all |= lead.charCodeAt(index);
-  for (let index = 0; index < name.length; index++) {
-    const unit = name.charCodeAt(index);
-    all |= unit;
-    size += ESCAPES[unit & 0x7f]?.length ?? 1;
+  for (let index = 0; index < lead.length; index++) {
+    all |= lead.charCodeAt(index);
+    bytes[at++] = lead.charCodeAt(index);
   }
-  if (all > 0x7f) return buffer.putText(begin, `${lead}${JSON.stringify(name)}]`);
-  let at = size < ONE_BYTE ? begin + 1 : buffer.putCount(begin, size);
-  const bytes = buffer.reach(at + size);
-  if (size < ONE_BYTE) bytes[begin] = size << 1;
-  for (let index = 0; index < lead.length; index++) bytes[at++] = lead.charCodeAt(index);
   bytes[at++] = QUOTE;
   for (let index = 0; index < name.length; index++) {
     const unit = name.charCodeAt(index);
-    const spelling = ESCAPES[unit];
+    const spelling = ESCAPES[unit & 0x7f];
+    all |= unit;
     if (spelling === undefined) bytes[at++] = unit;
     else for (let one = 0; one < spelling.length; one++) bytes[at++] = spelling.charCodeAt(one);
   }
+  if (all > 0x7f) return buffer.putText(begin, `${lead}${JSON.stringify(name)}]`);
   bytes[at++] = QUOTE;
   bytes[at++] = CLOSE_LIST;
+  const size = at - begin - 1;
+  if (size >= ONE_BYTE) return buffer.putBefore(begin, 1, at, size);
+  bytes[begin] = size << 1;
   return at;
 }
 

@@ -9,12 +9,8 @@
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import {
-  type ChangedTable,
-  countChanges,
-  EntryText,
-  JoinedChanges,
-} from '../../../core/events/operators/joined-changes.ts';
+import { EntryText } from '../../../core/events/envelope/short-entry.ts';
+import { type ChangedTable, countChanges, JoinedChanges } from '../../../core/events/operators/joined-changes.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import { readStateEvent } from '../../../core/events/operators/state-log.ts';
 import { problemOfEntry } from '../../../core/events/operators/state-values.ts';

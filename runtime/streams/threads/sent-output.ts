@@ -1,8 +1,8 @@
 /** What a batch or a tick has produced, on its way to the app's thread. Values go as text in flat lists, which are quick to clone. */
 
 import type { EmittedEvent } from '../../../core/events/contracts.ts';
+import { EntryText } from '../../../core/events/envelope/short-entry.ts';
 import { addCounts } from '../../../core/events/operators/discard-rate.ts';
-import { EntryText } from '../../../core/events/operators/joined-changes.ts';
 import { KeptBatch } from '../../../core/events/operators/kept-batch.ts';
 import type { TableChange } from '../../../core/events/operators/state-table.ts';
 import { problemOfEntry } from '../../../core/events/operators/state-values.ts';

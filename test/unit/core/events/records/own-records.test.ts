@@ -1,8 +1,9 @@
 /** Records that go straight into a batch have the bytes of their events. */
 
 import { closeBatch } from '../../../../../core/events/batch-bytes/batch-buffer.ts';
+import { EntryText } from '../../../../../core/events/envelope/short-entry.ts';
 import { inputsNote } from '../../../../../core/events/groups/position-note.ts';
-import { EntryText, JoinedChanges } from '../../../../../core/events/operators/joined-changes.ts';
+import { JoinedChanges } from '../../../../../core/events/operators/joined-changes.ts';
 import { EventBatchWriter } from '../../../../../core/events/records/event-batch-writer.ts';
 import { eventRecords, type OwnRecords, OwnRecordWriter } from '../../../../../core/events/records/own-records.ts';
 import { NEVER, type StoreRecord, topicRecords } from '../../../../../core/events/state/record-format.ts';
