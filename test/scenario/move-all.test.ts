@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
+import { Consumer } from '@platformatic/kafka';
 import { Kafka } from 'kafkajs';
 import { firstValueFrom } from 'rxjs';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
@@ -584,6 +585,23 @@ for (const [first, second] of [
     assert.equal([calls, await app.stateOf('counter', 'ada')], [['ada', 'ada', 'last'], 2]);
   });
 }
+
+t('forget says that its group on Kafka still has members, and works once they have left', async () => {
+  flow = { ...flow, strict: false };
+  await restart('kafka');
+  await count('ada', 1);
+  flow = { topics: { orders: { partitions: 2 } }, strict: false };
+  await restart('kafka');
+  const member = new Consumer({ clientId: 'other', groupId: 'counter', bootstrapBrokers: [broker] });
+  try {
+    member.topics.track('orders');
+    await member.joinGroup({});
+    assert.match(await events('forget', 'counter', '--yes'), /group counter: it still has members\. Stop them/);
+  } finally {
+    await member.close();
+  }
+  assert.match(await events('forget', 'counter', '--yes'), /^0 /);
+});
 
 t('the command names each place that has the old propagator, and no other', async () => {
   const handler = { ...COUNTER.handler, order: 'key' } as const;

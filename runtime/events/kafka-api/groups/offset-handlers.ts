@@ -49,7 +49,7 @@ export function offsetHandlers(parts: GroupParts): ApiHandlers {
 
     async offsetDelete({ groupId, topics: named }) {
       const members = coordinator.members(groupId);
-      const isOther = members !== null && members.protocolType !== 'consumer';
+      const isOther = members !== null && members.state !== 'Empty' && members.protocolType !== 'consumer';
       if (isOther || (members === null && !saved.kinds.has(groupId) && !(await offsets.has(groupId)))) {
         const errorCode = isOther ? KafkaErrorCode.nonEmptyGroup : KafkaErrorCode.groupIdNotFound;
         return { errorCode, throttleTimeMs: 0, topics: [] };

@@ -307,6 +307,14 @@ t('offsets are deleted for topics that the group does not read', async () => {
   assert.equal(await fetched('g'), [['t', 0, 5, 0]]);
 });
 
+t('a client that has only been given its id does not keep offsets from being deleted', async () => {
+  await commit('g');
+  assert.is((await world.ask(apis.joinGroup, 9, joinRequest('g', ''))).errorCode, KafkaErrorCode.memberIdRequired);
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0 }] }];
+  assert.is((await world.ask(apis.offsetDelete, 0, { groupId: 'g', topics })).errorCode, KafkaErrorCode.none);
+  assert.equal(await fetched('g'), []);
+});
+
 t('offsets of clients expire a week after the last member; those of this process never', async () => {
   await commit('clients');
   await commit('mixed');
