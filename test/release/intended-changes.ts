@@ -22,7 +22,11 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
     manual: [
       'programs/plugin template: it asks for ^0.2.0 as its engine and as its peer, and npm installs it beside this version',
     ],
-    edits: [{ file: 'examples/threadkeeper-plugin-template/index.js', from: '^0.2.0', to: '^0.3.0' }],
+    edits: ['index.js', 'package.json'].map((name) => ({
+      file: `examples/threadkeeper-plugin-template/${name}`,
+      from: '^0.2.0',
+      to: '^0.3.0',
+    })),
   },
   {
     change: 'have lost their type parameter `Ack`',
@@ -42,6 +46,8 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
       /^(ParsedSchema\.decodeFormat4|PartitionCursor\.priorities): /,
       /\.mayHavePriority\(\): /,
       /^GroupMember\.onRemoved\(/,
+      /^OffsetTracker\.placeWith\(/,
+      /\.(append|scanUnread): internal now$/,
     ],
   },
   { change: 'Whatever takes a `Date` also takes', types: [/^(Date|KeyChange\.timers\.at)\.\S+: a removed name$/] },

@@ -179,6 +179,7 @@ export class TypeComparison {
       // An input may turn from an array into a readonly one, and lose `push`.
       if (successor === undefined && use !== 'output' && isFromLibrary(member.declarations[0])) continue;
       if (successor === undefined) this.#report(placeOf(name, member), 'a removed name');
+      else if (isInternal(successor.declarations[0])) this.#report(placeOf(name, member), 'internal now');
       else this.#compareValues(member, successor, placeOf(name, member));
     }
     if (use === 'output') return;

@@ -11,7 +11,7 @@ import type { OwnRecords } from '../../../core/events/records/own-records.ts';
 import type { PartitionOffsets, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 
 export interface AppendingPropagator extends Propagator {
-  /** Writes one batch, all or nothing. Resolves once it is durable. Returns null, and writes nothing, if that cannot be one batch. */
+  /** @internal Writes one batch, all or nothing. Resolves once it is durable. Returns null, and writes nothing, if that cannot be one batch. */
   append?(lists: readonly OwnRecords[]): Promise<void> | null;
   /** `joined` belongs to the function, so that no event bypasses a plugin that wraps `publish`. */
   publish: Propagator['publish'] & { readonly joined?: PublishJoined };

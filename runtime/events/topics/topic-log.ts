@@ -261,7 +261,7 @@ export class TopicLog implements Propagator {
     return Object.assign(part, { duplicates: events.filter((event) => !fresh.has(event)) });
   }
 
-  /** @internal See `AppendingPropagator`. Like `prepare`, it finishes work, so it waits for no space. */
+  /** @internal @internal See `AppendingPropagator`. Like `prepare`, it finishes work, so it waits for no space. */
   append(lists: readonly OwnRecords[]): Promise<void> | null {
     const share = this.#beginOwn(lists);
     if (share === null) return null;

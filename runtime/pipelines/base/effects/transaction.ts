@@ -24,6 +24,7 @@ interface PreparingTopic {
   readonly batchMax: number;
   prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart>;
   readonly canAppend?: boolean;
+  /** @internal */
   append?(lists: readonly OwnRecords[]): Promise<void> | null;
   prepareOwn?(lists: readonly OwnRecords[], signal: AbortSignal): Promise<TransactionPart> | null;
 }
