@@ -15,7 +15,6 @@ import { isBeingDeleted, parseSettings } from '../../../../core/events/topics/to
 import type { FollowedPiece } from '../../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
-import { messageOf } from '../../../../core/kit/errors.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { EventLog } from '../../../events/topics.ts';
@@ -24,6 +23,7 @@ import { raceAbort } from '../../../kit/race-abort.ts';
 import type { StepConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkOptions } from '../../../pipelines/base/plugins/check-options.ts';
 import { mainThreadLoader } from '../../../pipelines/base/plugins/plugin-loader.ts';
+import { deleteOffsets } from './kafka-offsets.ts';
 
 const EARLIEST = -2n;
 const LATEST = -1n;
@@ -255,21 +255,6 @@ export class StoredTopics {
       await propagator?.close();
       await admin.close();
     }
-  }
-}
-
-async function deleteOffsets(admin: Admin, groupId: string, topic: { name: string; partitionIndexes: number[] }) {
-  if (!(await admin.listGroups()).has(groupId)) return;
-  try {
-    await admin.deleteConsumerGroupOffsets({ groupId, topics: [topic] });
-  } catch (error) {
-    const code = (await (await import('../../../events/moves.ts')).loadKafkaClient()).kafkaCode(error);
-    if (code === 'GROUP_ID_NOT_FOUND') return;
-    const hasMembers = code === 'GROUP_SUBSCRIBED_TO_TOPIC' || code === 'NON_EMPTY_GROUP';
-    const cause = hasMembers
-      ? 'it still has members. Stop them, or wait until the sessions of killed ones end, and try again'
-      : (code ?? messageOf(error));
-    throw new Error(`Kafka does not delete the offsets of group ${groupId}: ${cause}`, { cause: error });
   }
 }
 
