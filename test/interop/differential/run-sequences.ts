@@ -35,8 +35,6 @@ export async function runSequences(options: RunOptions): Promise<string | null> 
     onSequence(seed);
     if (difference === null) continue;
     const failure = await shrink({ sides, newRoot, actionsFor, kept });
-    // Apache has once failed to respond, and has agreed with us in the repeat.
-    if (failure === null && difference.apache.includes('no answer') && !difference.ours.includes('no answer')) continue;
     if (failure === null) return `seed ${seed}: told something else once, not twice: ${JSON.stringify(difference)}`;
     const replay = `--seed ${seed} --length ${length} --only ${failure.kept.join(',')}`;
     return `seed ${seed}:\n${describeFailure(failure)}\nReplay: npm run soak -- differential ${replay}`;
