@@ -13,6 +13,7 @@
 import { type CloudEvent, type EventInit, keyOf } from '../events/envelope/envelope.ts';
 import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
+import type { ErasedKeys } from '../events/erase/erased-keys.ts';
 import type { AbsentParts } from '../events/notices/absent-parts.ts';
 import { addCounts } from '../events/operators/discard-rate.ts';
 import { newestMsIn } from '../events/operators/event-clock.ts';
@@ -45,6 +46,7 @@ export interface OperatorLink {
   readonly changesValues?: boolean;
   /** It sees each input. Absent if the operator names no parts. */
   readonly parts?: AbsentParts | undefined;
+  readonly erasedKeys?: Pick<ErasedKeys, 'isEmpty' | 'has'> | undefined;
 }
 
 /** An output as a complete event. */

@@ -41,6 +41,7 @@ import {
   type ValuesOf,
 } from 'threadkeeper/plugin';
 import { hasFilledTime } from '../../core/events/envelope/envelope.ts';
+import { makesErasedKey } from '../../core/events/erase/erased-keys.ts';
 import { JoinSides } from '../../core/events/notices/join-sides.ts';
 import { type CellStore, opened } from '../../core/events/operators/cells.ts';
 import { AHEAD_FIELD, aheadRulesOf, DISCARDED_FIELD, setAside } from '../../core/hooks/keyed-operators.ts';
@@ -98,7 +99,7 @@ export default defineOperator({
   name: 'join',
   options: fields(shape),
   changeEffects,
-  create(options, { log, clock, followNotices }) {
+  create(options, { log, clock, followNotices, erasedKeys }) {
     const { left, right, by, discarded, type } = options;
     const definition = new StateDefinition({
       options: { ...options, aheadMs: options.aheadMs ?? DEFAULT_AHEAD_MS },
@@ -134,6 +135,7 @@ export default defineOperator({
           return [
             goesAlone(side) ? paired(side, event, null) : setAside(discardWithoutKey(event, by, null), discarded),
           ];
+        if (makesErasedKey(erasedKeys, { event, key }, scope)) return [];
         definition.record(scope.state);
         const joined = joining.add(
           { side, key, timeMs, isFilled: hasFilledTime(event), source: event.source, id: event.id, payload: { event } },

@@ -6,7 +6,7 @@
  * An event fails if that part is not a string or a number.
  */
 
-import { type CloudEvent, defineOperator, eventTimeMs, fields, partOf, text } from 'threadkeeper/plugin';
+import { type CloudEvent, defineOperator, fields, partOf, text } from 'threadkeeper/plugin';
 
 const options = fields({
   /** Part of the event to use as the key. */
@@ -17,15 +17,9 @@ export default defineOperator({
   name: 'keyBy',
   options,
   stateless: true,
-  create: ({ by }, { erasedKeys }) => ({
+  create: ({ by }) => ({
     onlyReads: true,
-    apply(event, scope) {
-      const partitionkey = keyOf(event, by);
-      // The erase has left this event, because it had another key (E972).
-      if (erasedKeys?.isEmpty === false && erasedKeys.has(partitionkey, eventTimeMs(event, scope.nowMs), scope))
-        return [];
-      return [{ event: { ...event, partitionkey }, topic: null }];
-    },
+    apply: (event) => [{ event: { ...event, partitionkey: keyOf(event, by) }, topic: null }],
   }),
 });
 

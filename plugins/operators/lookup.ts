@@ -32,6 +32,7 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
+import { makesErasedKey } from '../../core/events/erase/erased-keys.ts';
 import { DISCARDED_FIELD, setAside } from '../../core/hooks/keyed-operators.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 import {
@@ -76,7 +77,7 @@ export default defineOperator({
   options: fields(shape),
   changeEffects,
   create(options, context) {
-    const { log, onMissingRow } = context;
+    const { log, onMissingRow, erasedKeys } = context;
     const { table, by, as, missing, historyMs, discarded } = options;
     const definition = new StateDefinition({ options, effects: changeEffects, log });
     const rows = historyMs === null ? new LatestRows(log) : new RowHistory(historyMs, log);
@@ -92,6 +93,7 @@ export default defineOperator({
         const at = key === null ? null : { key, timeMs: eventTimeMs(event, scope.nowMs), id: event.id };
         if (table(event)) {
           if (at === null) return [setAside(discardWithoutKey(event, by, null), discarded)];
+          if (makesErasedKey(erasedKeys, { event, key: at.key }, scope)) return [];
           const data = dataOf(event);
           rows.set(at, data, scope);
           if (data !== null) missed.onRow(at);

@@ -57,6 +57,7 @@ import {
   type ValuesOf,
 } from 'threadkeeper/plugin';
 import { hasFilledTime } from '../../core/events/envelope/envelope.ts';
+import { makesErasedKey } from '../../core/events/erase/erased-keys.ts';
 import { lackingStepsIn } from '../../core/events/results/set-aside.ts';
 import {
   AHEAD_FIELD,
@@ -131,6 +132,7 @@ export default defineOperator({
         const redriven = lackingStepsIn(event);
         if (redriven !== null) return [partlyLate(redriven.event)];
         const value = timedValueOf(event, by, scope.nowMs);
+        if (makesErasedKey(context.erasedKeys, { event, key: value.key }, scope)) return [];
         const counted = windowing.add(value, scope);
         if (counted === null) return [setAside(discardTooEarly(event, null), discarded)];
         const outputs = emitted(counted.results, value.timeMs);

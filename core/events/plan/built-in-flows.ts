@@ -23,7 +23,7 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['map', mapping],
   ['route', routing],
   ['sample', () => ({ keepsTime: true })],
-  ['split', () => ({ reshapes: true, keepsTime: true })],
+  ['split', ({ key }) => ({ reshapes: true, rekeys: key != null, keepsTime: true })],
   ['tee', copying],
   ['window', windowing],
 

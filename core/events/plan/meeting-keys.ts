@@ -24,7 +24,7 @@ export function isTableOperator({ use, inline }: StepShape): boolean {
 /** Null if each partition can run by itself. */
 export function meetingIn(operators: readonly StepShape[]): Meeting | null {
   const lastTable = operators.findLastIndex(isTableOperator);
-  const rekeyedAt = operators.findIndex((one, at) => one.use === 'keyBy' || (at < lastTable && rekeys(one)));
+  const rekeyedAt = operators.findIndex((one, at) => one.use === 'keyBy' || (at < lastTable && flowOf(one).rekeys));
   const meets = (one: StepShape, at: number): boolean =>
     (isTableOperator(one) && one.use === 'groupBy') ||
     (rekeyedAt >= 0 && at > rekeyedAt && hasState(one)) ||
@@ -34,10 +34,6 @@ export function meetingIn(operators: readonly StepShape[]): Meeting | null {
   const withBy = operators.map(otherKeyOf);
   const first = withBy.findIndex((by) => by !== null);
   return first < 0 ? null : { at: first, by: withBy[first] ?? null };
-}
-
-function rekeys(step: StepShape): boolean {
-  return flowOf(step).rekeys === true || (step.use === 'split' && propertiesOf(step.options).key != null);
 }
 
 function hasState({ use, options }: StepShape): boolean {

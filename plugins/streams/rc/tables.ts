@@ -122,6 +122,7 @@ function behind(
     position,
     isStateless: true,
     operator: createdBy(recipe, options, context),
+    erasedKeys: context.erasedKeys,
   });
   return {
     ...backfill,

@@ -4,6 +4,7 @@
  */
 
 import type { CloudEvent, OperatorOutput } from 'threadkeeper/plugin';
+import { makesErasedKey } from '../../../core/events/erase/erased-keys.ts';
 import { causeOf } from '../../../core/events/records/cause.ts';
 import {
   attributed,
@@ -77,6 +78,7 @@ export class OperatorStep implements Step {
     const { host } = run;
     if (output?.kept !== undefined) return void run.outputs.push(output as CompleteOutput);
     const isResult = output?.isResult === true || cause === null;
+    if (!isResult && link.erasedKeys?.isEmpty === false && this.#hasErasedKey(output, cause)) return;
     // A result may become a dead letter, so the next operator is not the only one that gets it.
     const taker = !isResult && output?.topic === null && output.discard === undefined ? next : undefined;
     // Data that may change later needs a copy. That can wait while the next operator only reads it.
@@ -90,6 +92,17 @@ export class OperatorStep implements Step {
     if (discard !== undefined || failure !== undefined) run.outputs.push(complete);
     else if (isResult && host.resultsFailAlone) node.result(this.#resultOf(event, topic));
     else this.#send(event, topic, node, sharesData);
+  }
+
+  /** The erase has left its cause, because that had another key (E972). */
+  #hasErasedKey(output: OperatorOutput, cause: CloudEvent): boolean {
+    const { host, isInResult } = this.#run;
+    const { place, nowMs } = host.scope;
+    const key = output?.event?.partitionkey;
+    return (
+      typeof key === 'string' &&
+      makesErasedKey(this.#link.erasedKeys, { event: cause, key }, { place, nowMs, isInResult })
+    );
   }
 
   #send(event: CloudEvent, topic: string | null, node: StepNode, sharesData: boolean): void {

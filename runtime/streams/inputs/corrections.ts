@@ -12,6 +12,7 @@ import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import type { KeySelection } from '../../../core/events/envelope/key-selection.ts';
 import { ErasedKeys, type StreamErase } from '../../../core/events/erase/erased-keys.ts';
+import { usesOtherKeys } from '../../../core/events/erase/other-keys.ts';
 import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../core/events/plan/config-shape.ts';
 import { isMergedStream } from '../../../core/events/plan/outline.ts';
@@ -22,6 +23,7 @@ import type { Seams } from '../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
 import { retry } from '../../kit/retry.ts';
 import type { CheckedPipeline } from '../../pipelines/base/config/check-pipelines.ts';
+import { isBuiltInOperator } from '../../pipelines/base/config/compiled-operators.ts';
 import type { PipelineConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import type { PipelineStore } from '../../pipelines/base/state/pipeline-store.ts';
 import type { Topics } from '../../pipelines/base/topics/topics.ts';
@@ -45,8 +47,9 @@ export interface StoredCorrections {
 
 const CURRENT = new WeakMap<PipelineStore, CurrentCorrections>();
 
-export function hasCorrections({ operators }: CheckedPipeline): boolean {
-  return operators.some(({ name, recipe }) => recipe.backfill !== undefined || name === 'keyBy');
+/** An operator of yours may make any key. */
+export function hasCorrections({ config, operators }: CheckedPipeline): boolean {
+  return usesOtherKeys(config) || operators.some((one) => one.recipe.backfill !== undefined || !isBuiltInOperator(one));
 }
 
 export class Corrections {

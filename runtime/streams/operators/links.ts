@@ -37,7 +37,8 @@ export async function makeLinks(
     // One without state may get a stored value from an earlier one, such as the row of a `lookup`.
     const changesValues = position >= firstState && !keepsValues(step);
     const parts = isBuiltInOperator(step) ? watchParts(name, step.givenOptions, followNotices) : undefined;
-    links.push({ name, plugin, position, operator, isStateless: recipe.stateless === true, changesValues, parts });
+    const [isStateless, { erasedKeys }] = [recipe.stateless === true, context];
+    links.push({ name, plugin, position, operator, isStateless, changesValues, parts, erasedKeys });
   }
   return links;
 }

@@ -1,5 +1,6 @@
-/** After an erase, `keyBy` and `groupBy` make its keys only from later events, also if the stream had not read the earlier ones (E972). */
+/** After an erase, steps and operators make its keys only from later events, also if the stream had not read the earlier ones (E972). */
 
+import { defineOperator } from 'threadkeeper/plugin';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import type { Runtime } from '../../../runtime/app/index.ts';
@@ -24,6 +25,7 @@ const streamOf = (chain: (values: Stream<number>) => unknown) =>
   definePipeline('p', (from) => void chain(from(numbers)));
 const ofOperators = (...operators: readonly unknown[]) => ({ name: 'p', topic: 'numbers', operators });
 const KEY_BY = { use: 'keyBy', options: { by: 'subject' } };
+const MAP = { use: 'map', options: { key: 'subject' } };
 const sumOf = ({ sum }: { readonly sum: number }) => sum;
 const DAILY = {
   use: 'window',
@@ -34,6 +36,7 @@ const MAKERS = {
   groupBy: streamOf((values) => values.groupBy(userOf).aggregate(SUM).map(sumOf).keep()),
   'keyBy before mapAsync': streamOf((values) => afterCall(values.keyBy(userOf)).scan(add, 0).keep()),
   'the operator keyBy before a window': ofOperators(KEY_BY, DAILY, 'keep'),
+  'the operator map before a window': ofOperators(MAP, DAILY, 'keep'),
 };
 const ofUser = (second: number, key: string, user: number) => ({ ...at(second, key, user), subject: userOf(user) });
 
@@ -101,6 +104,57 @@ for (const propagator of ['log', 'memory'])
     await app.resume('p');
     await app.catchUp('p');
     assert.equal(await Array.fromAsync(app.read('out'), ({ partitionkey }) => partitionkey), ['user-2', 'user-1']);
+  });
+
+const inList = (event: ReturnType<typeof ofUser>) => ({ ...event, data: [event.data] });
+const OWN = defineOperator({
+  name: 'own',
+  create: () => ({ apply: (event) => [{ event: { ...event, partitionkey: event.subject }, topic: null }] }),
+});
+const REKEYING = {
+  map: [MAP],
+  split: [{ use: 'split', options: { part: 'data', key: 'subject' } }],
+  window: [{ use: 'window', options: { by: 'subject', tumbling: { sizeMs: 86_400_000 }, early: true } }],
+  'an operator of yours': [OWN],
+};
+
+async function withBacklog(operators: readonly unknown[]) {
+  const pipelines = [{ ...ofOperators(...operators), to: 'out' }];
+  const topics = { numbers: { partitions: 2 }, out: { partitions: 1 } };
+  const ensemble = { replicas: 1, clientPort: null, dataDir: site.dataDir };
+  const app = await start({ config: { propagator: 'log', ensemble, pipelines, topics }, log() {} });
+  await app.pause('p');
+  await app.publish(numbers.name, [inList(ofUser(1, 'a', 1)), inList(ofUser(2, 'b', 2))]);
+  await app.erase('user-1', { topics: ['out'] });
+  await app.resume('p');
+  await app.catchUp('p');
+  return app;
+}
+
+for (const [what, operators] of Object.entries(REKEYING))
+  t(`${what} makes no erased key from a backlog, and does from later events`, async () => {
+    await using app = await withBacklog(operators);
+    const keys = () => Array.fromAsync(app.read('out'), ({ partitionkey }) => partitionkey);
+    assert.equal(await keys(), ['user-2']);
+    await app.publish(numbers.name, inList(ofUser(3, 'c', 1)));
+    await app.catchUp('p');
+    assert.equal(await keys(), ['user-2', 'user-1']);
+  });
+
+const PROBE = { part: 'type', is: 'probe' };
+const ROW = { not: PROBE };
+const STORING = {
+  join: { left: PROBE, right: ROW, by: 'subject', withinMs: 3_600_000 },
+  lookup: { table: ROW, by: 'subject', missing: 'drop' },
+};
+
+for (const [use, options] of Object.entries(STORING))
+  t(`${use} stores no event of a backlog under an erased key`, async () => {
+    await using app = await withBacklog([{ use, options }]);
+    const probes = [ofUser(3, 'finds-1', 1), ofUser(3, 'finds-2', 2)].map((one) => ({ ...one, type: 'probe' }));
+    await app.publish(numbers.name, probes);
+    await app.catchUp('p');
+    assert.equal(await Array.fromAsync(app.read('out'), ({ partitionkey }) => partitionkey), ['finds-2']);
   });
 
 t('mapAsync is not called for an erased key, and a call that has begun does not make it', async () => {

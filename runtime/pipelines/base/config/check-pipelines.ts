@@ -660,6 +660,6 @@ function unknownStep<Step>({ kind, names }: StepTable<Step>, use: string): Pick<
   const known = [...new Set([...names, ...builtInNames(kind)])].sort();
   const near = nearestName(use, known);
   const hint = near === null ? '' : ` (did you mean ${near}?)`;
-  const expected = `a ${kind}: ${known.join(', ')}, or the path or installed package of a plugin that defines one${hint}`;
+  const expected = `${kind === 'operator' ? 'an' : 'a'} ${kind}: ${known.join(', ')}, or the path or installed package of a plugin that defines one${hint}`;
   return { expected, found: JSON.stringify(use) };
 }
