@@ -191,11 +191,12 @@ class Account implements WorkAccount {
     budget.busyAccounts += Math.sign(bytes) - Math.sign(this.#bytes);
     budget.workBytes += bytes - this.#bytes;
     this.#bytes = bytes;
-    if (budget.workBytes + budget.cachedBytes > budget.bytesMax) budget.trim();
+    if (budget.workBytes + budget.cachedBytes > SHARE.all * budget.limitBytes) budget.trim();
   }
 
   get room(): number {
-    const { workBytesMax, workBytes, busyAccounts } = this.#budget;
+    const { limitBytes, workBytes, busyAccounts } = this.#budget;
+    const workBytesMax = SHARE.work * limitBytes;
     const part = workBytesMax / (busyAccounts + Number(this.#bytes === 0));
     return Math.min(this.#usefulBytes - this.#bytes, Math.max(part - this.#bytes, workBytesMax - workBytes));
   }

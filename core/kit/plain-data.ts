@@ -41,6 +41,35 @@ interface Search {
   readonly above: Set<object>;
 }
 
+/** It ends the walk through a cycle. */
+const PLAIN_DEPTH_MAX = 200;
+
+/**
+ * Whether JSON gives back an equal value. A field that is undefined counts as absent. Ask this before `findChange`: it allocates nothing,
+ * and checks a list of records in one call.
+ */
+export function isPlainData(value: unknown, depth = 0): boolean {
+  const list: readonly unknown[] | null = Array.isArray(value) ? value : null;
+  if (list !== null && (depth >= PLAIN_DEPTH_MAX || Object.getPrototypeOf(list) !== Array.prototype)) return false;
+  const level = list === null ? depth : depth + 1;
+  for (let at = 0; at < (list?.length ?? 1); at += 1) {
+    const one = list === null ? value : list[at];
+    if (typeof one === 'string' || typeof one === 'boolean' || one === null || Number.isFinite(one)) continue;
+    if (Array.isArray(one)) {
+      if (isPlainData(one, level)) continue;
+      return false;
+    }
+    if (typeof one !== 'object' || level >= PLAIN_DEPTH_MAX || Object.getPrototypeOf(one) !== Object.prototype)
+      return false;
+    for (const name in one) {
+      const field: unknown = one[name as keyof object];
+      if (field == null || typeof field === 'string' || typeof field === 'boolean' || Number.isFinite(field)) continue;
+      if (!isPlainData(field, level + 1)) return false;
+    }
+  }
+  return true;
+}
+
 /** Finds the first change that counts. A field that is undefined counts as absent. @throws what a getter or `toJSON` throws */
 export function findChange(whole: unknown, counts: Search['counts'], depthMax: number): FoundChange | null {
   return whole === undefined ? null : searchIn(whole, { counts, depthMax, above: new Set() });

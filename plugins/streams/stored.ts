@@ -1,7 +1,7 @@
 /** What a step may store of a value, and how it gets that back. An entry of the state is JSON, and no function may change it in place. */
 
-import { copyOf, survivesJson, unstorableIn } from '../../core/events/operators/state-values.ts';
-import { changeOf, hasJsonForm } from '../../core/kit/plain-data.ts';
+import { copyOf, unstorableIn } from '../../core/events/operators/state-values.ts';
+import { changeOf, hasJsonForm, isPlainData } from '../../core/kit/plain-data.ts';
 
 /** The names and indexes that lead to a part of a value. */
 type Path = readonly string[];
@@ -34,14 +34,14 @@ export function checkStorable(value: unknown, what: string): void {
 
 /** Like `storable`, but the value may have a `Date`, an `Instant` or a `ZonedDateTime`, as a topic's schema may give it. */
 export function storedValue(given: unknown, what: string): StoredValue {
-  if (survivesJson(given)) return { value: copyOf(given) };
+  if (isPlainData(given)) return { value: copyOf(given) };
   const { value, dates } = withoutDates(given);
   return { value: storable(value, what), ...(dates.length > 0 && { dates }) };
 }
 
 /** It checks nothing, and shares all that has no such time with the given value. */
 export function withoutDates(given: unknown): Required<StoredValue> {
-  const dates = survivesJson(given) ? [] : datesIn(given, [], new Set());
+  const dates = isPlainData(given) ? [] : datesIn(given, [], new Set());
   return {
     value: dates.reduce((whole, path) => replaced(whole, path, textOfTime), given),
     dates,

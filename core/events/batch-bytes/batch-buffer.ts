@@ -55,7 +55,7 @@ export interface OpenBatch extends Pick<BatchHeader, 'recordCount' | 'baseTimeMs
 const LENGTH_BYTES = 2;
 /** The numbers below these take one byte, and two. */
 export const ONE_BYTE = 1 << 6;
-const TWO_BYTES = 1 << 13;
+export const TWO_BYTES = 1 << 13;
 const VARINT_BYTES_MAX = 8;
 /** What a record has before its key. There is always room for that after the last record. */
 const START_BYTES_MAX = LENGTH_BYTES + 1 + 2 * VARINT_BYTES_MAX;
@@ -121,7 +121,7 @@ export class BatchBuffer {
   }
 
   /**
-   * Fills the `reserved` bytes at `place` with a number that is not negative. What follows them up to `end` moves if it needs more or
+   * Fills the `reserved` bytes at `place` with a length or a count. What follows them up to `end` moves if it needs more or
    * fewer. @returns where that ends now
    */
   putBefore(place: number, reserved: number, end: number, value: number): number {
@@ -129,7 +129,9 @@ export class BatchBuffer {
     for (let rest = value; rest >= ONE_BYTE; rest = Math.floor(rest / 128)) more += 1;
     if (end + more > this.#size) this.#enlarge(end + more);
     if (more !== 0) this.bytes.copyWithin(place + reserved + more, place + reserved, end);
-    putVarint(this.bytes, place, value);
+    const { bytes } = this;
+    for (let at = place, last = place + reserved + more - 1, rest = 2 * value; at <= last; at += 1, rest >>>= 7)
+      bytes[at] = at < last ? rest | 0x80 : rest;
     return end + more;
   }
 

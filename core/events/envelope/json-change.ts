@@ -1,6 +1,13 @@
 /** Checks an event's `data`, which durable topics store as JSON. kit/plain-data.ts has the rule. */
 
-import { type Change, describeChange, type FoundChange, findChange, TOO_DEEP } from '../../kit/plain-data.ts';
+import {
+  type Change,
+  describeChange,
+  type FoundChange,
+  findChange,
+  isPlainData,
+  TOO_DEEP,
+} from '../../kit/plain-data.ts';
 import { RECORD } from './carried-record.ts';
 import { EventFormatError } from './envelope.ts';
 import { dataTextOf } from './text-data.ts';
@@ -24,14 +31,14 @@ const isChange = (): boolean => true;
  * @param root  the value's name in the message
  */
 export function jsonChangeIn(value: unknown, root: string): JsonChange | null {
-  if (value === undefined || isSimple(value, 0)) return null;
+  if (value === undefined || isPlainData(value)) return null;
   const found = findChange(value, isLoss, DEPTH_MAX) ?? findChange(value, isChange, DEPTH_MAX);
   return found && { text: textOf(found, root), isLoss: found.change.isLoss };
 }
 
 /** Names the first value that JSON would lose, or returns null. JSON keeps deep data: a topic that does not take it refuses the event. */
 export function jsonLossIn(value: unknown, root: string): string | null {
-  const found = isSimple(value, 0) ? null : findChange(value, isLoss, DEPTH_MAX);
+  const found = isPlainData(value) ? null : findChange(value, isLoss, DEPTH_MAX);
   return found === null || found.change === TOO_DEEP ? null : textOf(found, root);
 }
 
@@ -63,23 +70,4 @@ export function refuseLosses(events: readonly { readonly data?: unknown }[]): vo
     const loss = lossInEvent(event);
     if (loss !== null) throw new EventFormatError([loss]);
   }
-}
-
-/** Most data is plain objects of strings and numbers. This check of them allocates nothing, and runs for every publish. */
-function isSimple(value: unknown, depth: number): boolean {
-  if (typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value)) return true;
-  if (typeof value !== 'object' || depth === DEPTH_MAX) return false;
-  const prototype = Object.getPrototypeOf(value);
-  if (Array.isArray(value)) return prototype === Array.prototype && areSimple(value, depth + 1);
-  if (prototype !== Object.prototype) return false;
-  for (const name in value) {
-    const field: unknown = value[name as keyof object];
-    if (field !== undefined && !isSimple(field, depth + 1)) return false;
-  }
-  return true;
-}
-
-function areSimple(list: readonly unknown[], depth: number): boolean {
-  for (let at = 0; at < list.length; at += 1) if (!isSimple(list[at], depth)) return false;
-  return true;
 }

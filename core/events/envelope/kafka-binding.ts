@@ -97,9 +97,11 @@ export function headerTextsOf(event: CloudEvent, dataType: string | null): reado
   return texts;
 }
 
-/** Whether this member of an event is a header that begins with `ce_`. */
-export function isHeader(name: string, value: unknown): boolean {
-  return value !== undefined && name !== 'data' && name !== 'data_base64' && name !== 'datacontenttype';
+/** Each other member of an event that has a value is a header that begins with `ce_`. */
+export const DATA_MEMBERS: ReadonlySet<string> = new Set(['data', 'data_base64', 'datacontenttype']);
+
+function isHeader(name: string, value: unknown): boolean {
+  return value !== undefined && !DATA_MEMBERS.has(name);
 }
 
 /** The header `threadkeeper-types`; undefined if the event needs none. */

@@ -41,6 +41,8 @@ interface ErasedKeys {
 export type MarkNote = Omit<NoteChange, 'expiresMs'>;
 
 export class EraseMarks {
+  /** Only read it. */
+  isEmpty = true;
   readonly #hashOf: (text: string) => string;
   /** Both by the names of their notes. */
   readonly #ends = new Map<string, ErasedEnd>();
@@ -48,10 +50,6 @@ export class EraseMarks {
 
   constructor(hashOf: (text: string) => string) {
     this.#hashOf = hashOf;
-  }
-
-  get isEmpty(): boolean {
-    return this.#ends.size + this.#keys.size === 0;
   }
 
   get ends(): readonly ErasedEnd[] {
@@ -85,12 +83,14 @@ export class EraseMarks {
     if (value === null) (isEnd ? this.#ends : this.#keys).delete(name);
     else if (isEnd) this.#ends.set(name, value);
     else this.#keys.set(name, { ...value, partition, hashes: new Set(value.hashes) });
+    this.isEmpty = this.#ends.size + this.#keys.size === 0;
   }
 
   /** Replaces all that it has. */
   load(notes: readonly MarkNote[]): void {
     this.#ends.clear();
     this.#keys.clear();
+    this.isEmpty = true;
     for (const note of notes) this.apply(note);
   }
 

@@ -9,6 +9,8 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
+import { headerTextsOf } from '../envelope/kafka-binding.ts';
+import { headerBytes, type OwnRecords } from '../records/own-records.ts';
 import type { GroupPosition } from './offset-tracker.ts';
 
 const POSITION = 'threadkeeper.position';
@@ -41,10 +43,24 @@ export function positionEvent(
   };
 }
 
-export function inputsNote(position: object): CloudEvent {
+const INPUTS_NOTE = {
+  specversion: '1.0',
+  source: '/positions',
+  type: POSITION,
+  id: INPUTS,
+  partitionkey: `p/${INPUTS}`,
+  datacontenttype: 'text/plain',
+} as const;
+const INPUTS_TEXTS = headerTextsOf(INPUTS_NOTE, null);
+const INPUTS_HEADERS = headerBytes(INPUTS_TEXTS.flat(), INPUTS_TEXTS.length);
+
+export function inputsNote(position: object): OwnRecords {
   const data = JSON.stringify([INPUTS, position]);
-  const key = { id: INPUTS, partitionkey: `p/${INPUTS}` };
-  return { specversion: '1.0', source: '/positions', type: POSITION, ...key, datacontenttype: 'text/plain', data };
+  return {
+    count: 1,
+    writeTo: (writer) => writer.addFixed(INPUTS_NOTE.partitionkey, data, INPUTS_HEADERS),
+    events: () => [{ ...INPUTS_NOTE, data }],
+  };
 }
 
 /** Null for any other event. */

@@ -32,9 +32,10 @@ export class JoinedChanges {
   add(tables: readonly ChangedTable[]): void {
     for (const table of tables) {
       const { partition, changes } = table;
-      const known = this.#tables.get(leadOf(table));
+      const lead = leadOf(table);
+      const known = this.#tables.get(lead);
       if (known === undefined) {
-        this.#tables.set(leadOf(table), { partition, changes });
+        this.#tables.set(lead, { partition, changes });
         this.size += changes.length;
         continue;
       }
@@ -49,16 +50,18 @@ export class JoinedChanges {
   growthBy(tables: readonly ChangedTable[]): number {
     let more = 0;
     for (const table of tables) {
-      const known = this.#tables.get(leadOf(table));
+      const known = this.#tables.size === 0 ? undefined : this.#tables.get(leadOf(table));
       more += known === undefined ? table.changes.length : growthOf(byKey(known), table.changes);
     }
     return more;
   }
 
   /** For each table, in the order of the records. */
-  *sizes(): Iterable<readonly [partition: number, records: number]> {
+  sizes(): readonly (readonly [partition: number, records: number])[] {
+    const sizes: [number, number][] = [];
     for (const { partition, changes } of this.#tables.values())
-      yield [partition, changes instanceof Map ? changes.size : changes.length];
+      sizes.push([partition, changes instanceof Map ? changes.size : changes.length]);
+    return sizes;
   }
 
   /**

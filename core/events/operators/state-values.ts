@@ -1,6 +1,6 @@
 /** What a table needs to know of the values that operators store: their size, whether JSON keeps them, and how to copy them. */
 
-import { describeChange, findChange } from '../../kit/plain-data.ts';
+import { describeChange, findChange, isPlainData } from '../../kit/plain-data.ts';
 
 /** Deeper values are cycles, or too deep for a topic. */
 const DEPTH_MAX = 200;
@@ -11,55 +11,39 @@ const BYTES = { header: 24, slot: 8, boxed: 16, collectionEntry: 40 };
 /** What V8 needs for an entry, besides its value and its key's characters. */
 const ENTRY_BYTES = 200;
 
-/** An estimate of the memory that an entry of a table takes. */
-export function entryBytes(key: string, value: unknown): number {
-  if (value === undefined) return 0;
+/** An estimate of the memory that a value takes. @param key  for an entry of a table. It takes nothing without a value */
+export function bytesOf(whole: unknown, key?: string): number {
+  const entryBytes = key === undefined ? 0 : ENTRY_BYTES + key.length;
+  if (whole === undefined) return 0;
   // A member of a set has only a count.
-  return ENTRY_BYTES + key.length + (typeof value === 'number' ? BYTES.boxed : bytesOf(value));
-}
-
-/** An estimate of the memory that a value takes. */
-export function bytesOf(value: unknown): number {
-  const bytes = bytesOfAll([value], 0) - BYTES.slot;
-  return bytes === Infinity ? BYTES.header * DEPTH_MAX : bytes;
-}
-
-/** With their slots. Infinity ends the walk, which would go round a cycle on every path. */
-function bytesOfAll(values: readonly unknown[], depth: number): number {
-  let bytes = BYTES.slot * values.length;
-  for (let at = 0; at < values.length && bytes < Infinity; at += 1) {
-    const value = values[at];
-    if (typeof value === 'string') bytes += BYTES.boxed + value.length;
-    else if (typeof value === 'number') bytes += (value | 0) === value ? 0 : BYTES.boxed;
-    else if (typeof value !== 'object' || value === null) continue;
-    else if (depth === DEPTH_MAX) return Infinity;
-    else if (Array.isArray(value)) bytes += 2 * BYTES.header + bytesOfAll(value, depth + 1);
-    else if (ArrayBuffer.isView(value)) bytes += BYTES.header + value.byteLength;
-    else if (value instanceof Set || value instanceof Map)
-      bytes += BYTES.collectionEntry * value.size + 2 * BYTES.header + bytesOfAll([...value], depth + 1);
-    else bytes += BYTES.header + bytesOfAll(Object.values(value), depth + 1);
+  if (entryBytes > 0 && typeof whole === 'number') return entryBytes + BYTES.boxed;
+  // The objects that are still to be opened, each with its depth. The first is only a list around the value.
+  const closed: unknown[] = [[whole], 0];
+  let bytes = entryBytes - (2 * BYTES.header + BYTES.slot);
+  while (closed.length > 0) {
+    const depth = closed.pop() as number;
+    const object = closed.pop() as object;
+    // The walk would go round a cycle on every path.
+    if (depth > DEPTH_MAX) return entryBytes + BYTES.header * DEPTH_MAX;
+    const isList = Array.isArray(object);
+    const isCollection = !isList && (object instanceof Set || object instanceof Map);
+    const values: readonly unknown[] = isList ? object : isCollection ? [...object] : Object.values(object);
+    bytes += (isList || isCollection ? 2 : 1) * BYTES.header;
+    bytes += (isCollection ? BYTES.collectionEntry + BYTES.slot : BYTES.slot) * values.length;
+    for (let at = 0; at < values.length; at += 1) {
+      const value = values[at];
+      if (typeof value === 'string') bytes += BYTES.boxed + value.length;
+      else if (typeof value === 'number') bytes += (value | 0) === value ? 0 : BYTES.boxed;
+      else if (ArrayBuffer.isView(value)) bytes += BYTES.header + value.byteLength;
+      else if (typeof value === 'object' && value !== null) closed.push(value, depth + 1);
+    }
   }
   return bytes;
 }
 
-/** Whether an operator could not tell the value from what its JSON gives. A member that is undefined counts as absent. */
-export function survivesJson(value: unknown, depth = 0): boolean {
-  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true;
-  if (typeof value !== 'object') return Number.isFinite(value);
-  if (depth === DEPTH_MAX) return false;
-  if (Array.isArray(value)) {
-    if (Object.getPrototypeOf(value) !== Array.prototype) return false;
-    for (let at = 0; at < value.length; at += 1) if (!survivesJson(value[at], depth + 1)) return false;
-    return true;
-  }
-  if (!isPlain(value)) return false;
-  for (const name in value) if (value[name] !== undefined && !survivesJson(value[name], depth + 1)) return false;
-  return true;
-}
-
 /** Names the first part of a value that is not plain data, and so would be another after a restart. @param what  the value's name */
 export function unstorableIn(value: unknown, what: string): string | null {
-  const found = survivesJson(value) ? null : findChange(value, () => true, DEPTH_MAX);
+  const found = isPlainData(value) ? null : findChange(value, () => true, DEPTH_MAX);
   return found && `${[what, ...found.path.slice(0, SHOWN_NAMES_MAX)].join('.')} is ${describeChange(found.change)}`;
 }
 
@@ -127,12 +111,8 @@ function shallowCopyOf(value: object): object {
   }
 }
 
-function isPlain(value: object): value is Record<string, unknown> {
-  return Object.getPrototypeOf(value) === Object.prototype;
-}
-
 /** Null unless a user's operator has stored a value that would be another after a restart. */
 export function problemOfEntry(operator: string, key: string, value: unknown): string | null {
-  if (value === undefined || survivesJson(value)) return null;
+  if (value === undefined || isPlainData(value)) return null;
   return unstorableIn(value, `the entry ${JSON.stringify(key)} of operator ${operator}`);
 }

@@ -34,7 +34,8 @@ export class TableCopy {
   }
 
   /** @param value  undefined deletes the key */
-  set(key: string, value: unknown, { isStored }: { readonly isStored: boolean }): void {
+  set(key: string, value: unknown, entry: 'new' | 'stored'): void {
+    const isStored = entry === 'stored';
     const text = value === undefined ? null : (JSON.stringify(value) ?? 'null');
     const name = this.#prefix + key;
     if (isStored || text === null || !this.#store.add(name, text)) this.#store.set(name, text);

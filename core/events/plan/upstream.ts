@@ -102,7 +102,7 @@ export function isOrdered<Pipeline>(
   if (writer === undefined) return true;
   if (second !== undefined || rules.hasOthers(topic) || !rules.keepsOrder(writer)) return false;
   const before = feeders.filter((one) => one !== writer);
-  return writer.reads.every((input) => isOrdered(before, input, rules));
+  return before.length === 0 || writer.reads.every((input) => isOrdered(before, input, rules));
 }
 
 /** The pipeline that gives new keys to the events of several partitions, and writes them to an input of this reader. Null if none does. */

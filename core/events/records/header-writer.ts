@@ -10,9 +10,9 @@ import type { CloudEvent } from '../envelope/envelope.ts';
 import {
   ATTRIBUTE_PREFIX,
   CONTENT_TYPE,
+  DATA_MEMBERS,
   type DataKind,
   impliesJson,
-  isHeader,
   JSON_TYPE,
   TRACE_HEADERS,
   TYPES,
@@ -89,7 +89,7 @@ export class HeaderWriter {
       const value = event[name];
       const last = attributes[place];
       // The last record has shown that this name is a header.
-      if ((last?.name !== name || value === undefined) && !isHeader(name, value)) continue;
+      if (value === undefined || (last?.name !== name && DATA_MEMBERS.has(name))) continue;
       place += 1;
       if (last === undefined || last.name !== name) return OTHER_ATTRIBUTES;
       const valueAt = to + last.nameBytes;
@@ -116,7 +116,7 @@ export class HeaderWriter {
     let at = first;
     for (const name in event) {
       const value = event[name];
-      if (!isHeader(name, value)) continue;
+      if (value === undefined || DATA_MEMBERS.has(name)) continue;
       const valueAt = buffer.putText(at, ATTRIBUTE_PREFIX + name);
       const end = buffer.putText(valueAt, String(value));
       attributes.push({ name, nameBytes: valueAt - at, type: typeof value, value, valueBytes: end - valueAt });

@@ -5,7 +5,7 @@
  * They are encoded before they are queued, so their exact size is known, and the batch gets its producer when it is sent.
  */
 
-import { BatchBuffer, ONE_BYTE, type OpenBatch } from '../batch-bytes/batch-buffer.ts';
+import { BatchBuffer, ONE_BYTE, type OpenBatch, TWO_BYTES } from '../batch-bytes/batch-buffer.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { ATTRIBUTE_PREFIX, CONTENT_TYPE } from '../envelope/kafka-binding.ts';
 import { EntryText, type RecordStamp } from '../envelope/short-entry.ts';
@@ -35,9 +35,11 @@ const ESCAPES = Array.from({ length: 0x80 }, (_, unit) => {
 
 /** As in `\u0000`. */
 const ESCAPED_MAX = 6;
+/** What JSON adds to most names of a stream's entries: the quotes, the bracket, and the escapes of three separators. */
+const USUAL_ESCAPES = 18;
 
 /** Each text with its length, as a record has the names and values of its headers. @param count  of the headers, if these are the first */
-function headerBytes(texts: readonly string[], count?: number): Uint8Array {
+export function headerBytes(texts: readonly string[], count?: number): Uint8Array {
   const bytes = texts.flatMap((text) => [2 * text.length, ...Buffer.from(text)]);
   return Uint8Array.from(count === undefined ? bytes : [2 * count, ...bytes]);
 }
@@ -107,7 +109,8 @@ export class OwnRecordWriter {
     let at = text === null ? buffer.putCount(valueAt, -1) : buffer.putText(valueAt, text);
     const lead = text === null ? BEFORE_TOMBSTONE_ID : BEFORE_TEXT_ID;
     const stampAt = buffer.putNumbered(at, lead, this.#idPrefix, this.#idNumber++);
-    const typeAt = this.#putStamp(stampAt);
+    const isKnown = this.#stampTo > this.#stampFrom;
+    const typeAt = isKnown ? buffer.repeat(stampAt, this.#stampFrom, this.#stampTo) : this.#putStamp(stampAt);
     at = buffer.repeat(buffer.putRaw(typeAt, type), keyAt, valueAt);
     if (text !== null) at = buffer.putRaw(at, TEXT_TYPE);
     buffer.endRecord(at, this.#timeMs);
@@ -116,9 +119,15 @@ export class OwnRecordWriter {
     this.#stampTo = typeAt + buffer.end - at;
   }
 
+  /** For a record whose headers never change. @param headers  from `headerBytes` */
+  addFixed(key: string, text: string, headers: Uint8Array): void {
+    const buffer = this.#buffer;
+    const valueAt = buffer.putText(buffer.beginRecord(this.#timeMs, buffer.count), key);
+    buffer.endRecord(buffer.putRaw(buffer.putText(valueAt, text), headers), this.#timeMs);
+  }
+
   #putStamp(begin: number): number {
     const buffer = this.#buffer;
-    if (this.#stampTo > this.#stampFrom) return buffer.repeat(begin, this.#stampFrom, this.#stampTo);
     const at = buffer.putText(buffer.putText(begin, `${ATTRIBUTE_PREFIX}source`), this.#stamp.source);
     return buffer.putText(buffer.putText(at, `${ATTRIBUTE_PREFIX}time`), this.#stamp.time);
   }
@@ -128,7 +137,9 @@ export class OwnRecordWriter {
 function putEntryKey(buffer: BatchBuffer, begin: number, lead: string, name: string): number {
   const endMax = begin + 2 + lead.length + ESCAPED_MAX * name.length + '""]'.length;
   const bytes = endMax > buffer.bytes.length ? buffer.reach(endMax) : buffer.bytes;
-  let at = begin + 1;
+  // A wrong guess at the room for its length moves the key.
+  const reserved = lead.length + name.length + USUAL_ESCAPES < ONE_BYTE ? 1 : 2;
+  let at = begin + reserved;
   let all = 0;
   for (let index = 0; index < lead.length; index++) {
     all |= lead.charCodeAt(index);
@@ -145,9 +156,10 @@ function putEntryKey(buffer: BatchBuffer, begin: number, lead: string, name: str
   if (all > 0x7f) return buffer.putText(begin, `${lead}${JSON.stringify(name)}]`);
   bytes[at++] = QUOTE;
   bytes[at++] = CLOSE_LIST;
-  const size = at - begin - 1;
-  if (size >= ONE_BYTE) return buffer.putBefore(begin, 1, at, size);
-  bytes[begin] = size << 1;
+  const size = at - begin - reserved;
+  if (size >= TWO_BYTES || size < ONE_BYTE !== (reserved === 1)) return buffer.putBefore(begin, reserved, at, size);
+  bytes[begin] = reserved === 1 ? size << 1 : (size << 1) | 0x80;
+  if (reserved === 2) bytes[begin + 1] = size >>> 6;
   return at;
 }
 

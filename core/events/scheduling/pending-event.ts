@@ -152,6 +152,8 @@ export class PendingEvent implements DueItem {
   isAlone = false;
   /** Its record in the index of waiting events; null while it is in its topic. Only `StatusCounts.store` changes it. */
   stored: StoredEvent | null = null;
+  /** Whether its offset is not committed yet. Only such events count towards `inFlightMax`. It changes with `stored`. */
+  hasCredit: boolean;
   /** A transaction is moving it to the index. */
   isStoring = false;
   /** In wall time; null: never. Undefined until a stored event has been read. */
@@ -179,6 +181,7 @@ export class PendingEvent implements DueItem {
   constructor(partition: number, delivery: Delivery | null, kind = WORK_KINDS.event) {
     this.partition = partition;
     this.kind = kind;
+    this.hasCredit = kind.isPublished;
     this.#delivery = delivery;
     this.count = delivery instanceof EventRange ? delivery.count : 1;
   }
@@ -202,11 +205,6 @@ export class PendingEvent implements DueItem {
   /** Whether it starts without the events behind it. */
   get isSolitary(): boolean {
     return this.isAlone || this.attempt > 1 || !this.kind.isPublished || this.givenUp !== null;
-  }
-
-  /** Whether its offset is not committed yet. Only such events count towards `inFlightMax`. */
-  get hasCredit(): boolean {
-    return this.stored === null && this.kind.isPublished;
   }
 
   /** Whether the runner or the committer has it. */
@@ -297,6 +295,7 @@ export class StatusCounts {
     if (event.hasCredit) this.#moveCredits(event.row, ROWS.new, 1);
     this.#countStored(event, -1);
     event.stored = stored;
+    event.hasCredit = false;
     this.#countStored(event, 1);
   }
 

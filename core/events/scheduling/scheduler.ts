@@ -148,6 +148,11 @@ export class Scheduler {
     return this.#fair?.ready ?? this.#ready.size;
   }
 
+  /** False only if `peek` would find nothing. */
+  get mayHaveNext(): boolean {
+    return this.#ready.size + this.#passing.size > 0 || this.#fair !== null || this.timers.hasReleased;
+  }
+
   /** Counts the timers of `letTimerPass` that have not started. */
   get passing(): number {
     return this.#passing.size;
@@ -391,7 +396,11 @@ export class Scheduler {
    */
   takeRun(max: number, now: Instant, taken: PendingEvent[] = []): readonly PendingEvent[] {
     const first = this.peek(now);
-    if (first === null) return taken;
+    return first === null ? taken : this.takeFrom(first, max, now, taken);
+  }
+
+  /** Like `takeRun`. @param first  what `peek` has just returned */
+  takeFrom(first: PendingEvent, max: number, now: Instant, taken: PendingEvent[]): readonly PendingEvent[] {
     taken.push(first);
     this.#start(first, this.#fair?.runOf(queueOf(first), max, now.elapsedMs) ?? max, now, taken);
     return taken;

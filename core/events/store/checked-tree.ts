@@ -331,7 +331,7 @@ export class CheckedTree {
     while (!page.isLeaf) {
       const index = partOf(page.keys, key);
       if (index + 1 < page.keys.length) below = page.keys[index + 1] as string;
-      page = this.#child(page, index);
+      page = this.#page(page.refs[index] as number, page.sums[index]);
     }
     // Only its own split lowers that bound.
     page.below = below;
@@ -348,7 +348,7 @@ export class CheckedTree {
       const index = partOf(page.keys, key);
       parent = { id, page, index, parent };
       id = page.refs[index] as number;
-      page = this.#child(page, index);
+      page = this.#page(id, page.sums[index]);
     }
     return { id, page, index: lowerBound(page.keys, key), parent };
   }

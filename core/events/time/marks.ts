@@ -9,24 +9,25 @@ interface Mark<Value> {
 }
 
 export class Marks<Value> {
+  /** The offset of the next mark. Infinity if there is none. Only read it. */
+  nextOffset = Infinity;
   #ahead: Mark<Value>[] = [];
   #reached: Mark<Value> | null = null;
-
-  /** The offset of the next mark. Infinity if there is none. */
-  get nextOffset(): number {
-    return this.#ahead[0]?.offset ?? Infinity;
-  }
 
   /** It replaces the marks at this offset and after it. */
   add(offset: number, value: Value): void {
     while ((this.#ahead.at(-1)?.offset ?? -1) >= offset) this.#ahead.pop();
     if (this.#ahead.length >= MARKS_MAX) this.#ahead = this.#ahead.filter((_, at) => at % 2 === 0);
     this.#ahead.push({ offset, value });
+    this.nextOffset = (this.#ahead[0] as Mark<Value>).offset;
   }
 
   /** The value of the last mark up to this offset. It forgets the earlier ones, so a reader that goes back gets undefined. */
   at(offset: number): Value | undefined {
-    while (this.nextOffset <= offset) this.#reached = this.#ahead.shift() ?? null;
+    while (this.nextOffset <= offset) {
+      this.#reached = this.#ahead.shift() ?? null;
+      this.nextOffset = this.#ahead[0]?.offset ?? Infinity;
+    }
     return this.#reached !== null && this.#reached.offset <= offset ? this.#reached.value : undefined;
   }
 }

@@ -6,6 +6,9 @@ export const NUMBER_LENGTH = 16;
 /** The name of an entry has to fit into a record, and a result has several such values. */
 const VALUE_CHARS_MAX = 20_000;
 
+/** The text of a string is this, and the string. */
+export const STRING_MARK = 's';
+
 const SIGN = 0x8000_0000;
 const BITS = new DataView(new ArrayBuffer(8));
 
@@ -32,13 +35,13 @@ function hexOf(word: number): string {
 /** Numbers go first, then strings, and then all other JSON by its text. */
 export function textOfValue(value: unknown): string {
   if (typeof value === 'number') return `n${textOfNumber(value)}`;
-  return typeof value === 'string' ? `s${value}` : `x${canonicalJson(value)}`;
+  return typeof value === 'string' ? STRING_MARK + value : `x${canonicalJson(value)}`;
 }
 
 export function valueOfText(text: string): unknown {
   const rest = text.slice(1);
   if (text.startsWith('n')) return numberOfText(rest);
-  return text.startsWith('s') ? rest : JSON.parse(rest);
+  return text.startsWith(STRING_MARK) ? rest : JSON.parse(rest);
 }
 
 /** @throws RangeError if the text is too long for the name of an entry */

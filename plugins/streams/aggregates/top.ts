@@ -12,7 +12,7 @@ import type { UserFunction } from '../step.ts';
 import type { AggregatePieces, SetId } from '../windows/pieces.ts';
 import { type Aggregate, type Spilled, spilling } from '../windows/spilling.ts';
 import { summable } from './exact-sum.ts';
-import { nameable, textOfValue, valueOfText } from './ordered-text.ts';
+import { nameable, STRING_MARK, textOfValue, valueOfText } from './ordered-text.ts';
 
 /** A value as ordered text, with its weight or its total. */
 export type Weighted = readonly [text: string, weight: number];
@@ -63,7 +63,7 @@ export function placesOf(leaders: readonly Weighted[]): readonly { value: unknow
   const places = new Array<{ value: unknown; total: number }>(leaders.length);
   for (let at = 0; at < leaders.length; at += 1) {
     const { 0: text, 1: total } = leaders[at] as Weighted;
-    places[at] = { value: valueOfText(text), total };
+    places[at] = { value: text[0] === STRING_MARK ? text.slice(1) : valueOfText(text), total };
   }
   return places;
 }

@@ -4,7 +4,7 @@
  */
 
 import type { WaitAlone } from '../../../core/events/operators/key-holder.ts';
-import { survivesJson } from '../../../core/events/operators/state-values.ts';
+import { isPlainData } from '../../../core/kit/plain-data.ts';
 import { isCursor, splitAt } from '../../compat/streams/value-groups.ts';
 import { type Item, inheritedBy, itemWith, withOwnValue } from '../item.ts';
 import type { Result, StepNode, StepScope, StepSetup, StepState } from '../step.ts';
@@ -41,7 +41,7 @@ export class WaitingValues {
   pass(given: Item, scope: StepScope): Result | null {
     const { state } = scope;
     if (this.heldIn(state) !== null) return null;
-    const isPlain = survivesJson(given.value);
+    const isPlain = isPlainData(given.value);
     const item = withWholeTime(isPlain ? given : given.copy(valueIn(storedValue(given.value, 'the value'))));
     this.#tried.add(state);
     const waitAlone = (error: unknown) =>

@@ -73,11 +73,11 @@ export class DiskStore implements OrderedStore {
   }
 
   set(key: string, value: string | null): void {
-    this.#tree.set(key, value);
+    (this.#openTree ?? throwClosed()).set(key, value);
   }
 
   add(key: string, value: string): boolean {
-    return this.#tree.add(key, value);
+    return (this.#openTree ?? throwClosed()).add(key, value);
   }
 
   prepareSave(bytes: number): boolean {

@@ -6,7 +6,12 @@ import type { PendingEvent } from '../../../core/events/scheduling/pending-event
 
 /** Calls a hook of plugins; null while the hook has no taps. */
 type Observer = () => ((events: readonly CloudEvent[]) => void) | null;
-export type Observers = Readonly<Record<'starting' | 'handled', Observer>>;
+
+export interface Observers {
+  readonly starting: Observer;
+  readonly handled: Observer;
+  areUsed(): boolean;
+}
 
 export class EventHooks {
   readonly #observers: Observers | null;
@@ -20,7 +25,7 @@ export class EventHooks {
   }
 
   get isOn(): boolean {
-    return (this.#observers?.starting() ?? this.#observers?.handled() ?? null) !== null;
+    return this.#observers?.areUsed() === true;
   }
 
   /** Call it before events start, and `announce` afterwards. */

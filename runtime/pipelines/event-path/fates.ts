@@ -45,14 +45,7 @@ import { EventProgress, nameOfEvent } from '../base/handler/event-progress.ts';
 import type { EndListener, Runner } from '../base/handler/handler-runner.ts';
 import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../base/handler/outcome.ts';
 import type { StateMirror } from '../base/state/state-mirror.ts';
-import {
-  addressOf,
-  type Commit,
-  type CommitListener,
-  type Commits,
-  type DroppedCommit,
-  endedTripOf,
-} from './commit/commit.ts';
+import { addressOf, type Commit, type CommitListener, type Commits, type DroppedCommit } from './commit/commit.ts';
 import { letterOf, NoLettersTopicError } from './dead-letters/dead-letters.ts';
 import type { WaitingLetters } from './dead-letters/waiting-letters.ts';
 import type { Duplicates } from './duplicates.ts';
@@ -336,7 +329,7 @@ export class Fates implements CommitListener {
   #count(commit: Commit): void {
     const { counts } = this;
     // A task's outcome counts as an event.
-    if (endedTripOf(commit) !== undefined) counts.handled += 1;
+    if (commit.endedTrip !== undefined) counts.handled += 1;
     if (commit.type === 'given-up' && commit.givenUp.fate === 'skipped') counts.skipped += 1;
     if (commit.type !== 'dropped') return;
     if (commit.reason === 'cancelled' || commit.reason === 'rejected') counts.cancelled += 1;

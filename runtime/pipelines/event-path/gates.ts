@@ -50,6 +50,8 @@ export class Gates {
   readonly #scheduler: Scheduler;
   readonly #fates: Fates;
   readonly #gates: readonly Gate[];
+  /** A range has only ordinary events, and each of those needs its call (E641). */
+  readonly #rangeGates: readonly Gate[];
 
   constructor(options: GateOptions, fates: Fates, { first, last }: OwnGates) {
     const { duplicates, isWithdrawn, gate, guard } = options;
@@ -57,23 +59,21 @@ export class Gates {
     this.#scheduler = options.scheduler;
     this.#fates = fates;
     this.now = instantOf(options.seams.clock);
-    this.#gates = [
-      ...first,
-      // It needs no call. The later gates use the record that the first of these reads.
+    // The later gates use the record that the first of these reads.
+    const needsCall = [
       this.#dropIfObsolete,
       duplicates && this.#dropIfDuplicate,
       isWithdrawn && this.#dropIfWithdrawn,
       this.#refuseIfInvalid,
-      // It needs a call, but that may not be safe now.
-      gate && this.#waitForMemory,
-      guard && this.#checkSuspect,
-      last,
-    ].filter((one) => one != null);
+    ];
+    const isSafeNow = [gate && this.#waitForMemory, guard && this.#checkSuspect, last];
+    this.#gates = [...first, ...needsCall, ...isSafeNow].filter((one) => one != null);
+    this.#rangeGates = [...first, ...isSafeNow].filter((one) => one != null);
   }
 
   /** The event that may start next; null if none may. */
   next(): PendingEvent | null {
-    return this.#options.store.attempt(this.#findNext) ?? null;
+    return this.#scheduler.mayHaveNext ? (this.#options.store.attempt(this.#findNext) ?? null) : null;
   }
 
   readonly #findNext = (): PendingEvent | null => {
@@ -81,7 +81,7 @@ export class Gates {
       const next = this.#scheduler.peek(this.now);
       if (next === null) return null;
       let passage: Passage = 'pass';
-      for (const gate of this.#gates) {
+      for (const gate of next.isRange ? this.#rangeGates : this.#gates) {
         passage = gate.call(this, next);
         if (passage !== 'pass') break;
       }
@@ -96,7 +96,7 @@ export class Gates {
 
   /** Starts the event that `next` has returned, and up to so many of its queue in all. */
   takeRun(max: number): readonly PendingEvent[] {
-    return this.#start(this.#addRun(max, []));
+    return this.#start(this.#addRun(this.#scheduler.peek(this.now), max, []));
   }
 
   /**
@@ -109,7 +109,7 @@ export class Gates {
       const next = this.next();
       if (next === null || (next.isSolitary && batch.length > 0)) break;
       const first = batch.length;
-      this.#addRun(limitOf?.(next, room) ?? room, batch);
+      this.#addRun(next, limitOf?.(next, room) ?? room, batch);
       for (let at = first; at < batch.length; at += 1) room -= batch[at]?.count ?? 0;
       if (next.isSolitary) break;
     }
@@ -117,9 +117,9 @@ export class Gates {
   }
 
   /** It stops before any event that the gates must check, such as a duplicate. */
-  #addRun(max: number, taken: PendingEvent[]): readonly PendingEvent[] {
+  #addRun(first: PendingEvent | null, max: number, taken: PendingEvent[]): readonly PendingEvent[] {
     const second = taken.length + 1;
-    this.#scheduler.takeRun(max, this.now, taken);
+    if (first !== null) this.#scheduler.takeFrom(first, max, this.now, taken);
     for (let at = second; at < taken.length; at += 1) {
       const event = taken[at] as PendingEvent;
       const isNew =

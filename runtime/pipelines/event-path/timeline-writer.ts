@@ -10,7 +10,7 @@ import { type Ended, entryName, entryText, stampAfter } from '../../../core/even
 import { timelineEventOf } from '../../../core/events/timeline/present.ts';
 import type { PipelineStore } from '../base/state/pipeline-store.ts';
 import type { Emission } from '../base/topics/topics.ts';
-import { batchOf, type Commit, type CommitPart, lettersOf, recordOf } from './commit/commit.ts';
+import { type Commit, type CommitPart, lettersOf } from './commit/commit.ts';
 import type { Draft } from './commit/draft.ts';
 
 /** What the pipelines of a process share. With one stamp for all, an emitted event's entry always follows its cause. */
@@ -59,7 +59,7 @@ export class TimelineWriter implements CommitPart {
       const { partition, key } = pending.delivery;
       const ended = key === null ? null : this.#endOf(pending, commit, emittedBy(pending));
       if (key === null || ended === null) continue;
-      if (batchOf(commit)?.kept?.has(storedKeyOf('', key))) waiting.getOrInsert(key, []).push({ partition, ended });
+      if (commit.batch?.kept?.has(storedKeyOf('', key))) waiting.getOrInsert(key, []).push({ partition, ended });
       else this.#add(key, { partition, ended }, draft);
     }
   }
@@ -117,20 +117,20 @@ export class TimelineWriter implements CommitPart {
       attempts: letter?.attempts ?? (hasStarted ? pending.attempt : pending.attempt - 1),
       error: givenUpIn(commit, pending)?.message ?? this.#errors.get(pending) ?? letter?.cause.message,
       emitted,
-      record: recordOf(commit),
+      record: commit.record,
       entries: commit.result.entries,
-      discarded: batchOf(commit)?.discarded?.get(pending),
+      discarded: commit.batch?.discarded?.get(pending),
     };
   }
 }
 
 function givenUpIn(commit: Commit, pending: PendingEvent): GivenUp | undefined {
-  return 'givenUp' in commit ? commit.givenUp : batchOf(commit)?.failed?.get(pending);
+  return 'givenUp' in commit ? commit.givenUp : commit.batch?.failed?.get(pending);
 }
 
 function outcomeOf(commit: Commit, pending: PendingEvent): Ended['outcome'] | null {
   const { kind } = pending;
-  const givenUp = commit.type === 'given-up' ? commit.givenUp : batchOf(commit)?.failed?.get(pending);
+  const givenUp = commit.type === 'given-up' ? commit.givenUp : commit.batch?.failed?.get(pending);
   if (givenUp !== undefined) return givenUp.fate;
   if (commit.type !== 'dropped') return kind.doneAs;
   return kind.isPublished && (commit.reason === 'expired' || commit.reason === 'cancelled') ? commit.reason : null;
@@ -144,7 +144,7 @@ function clockName(partition: number): string {
 function causesOf(emitted: Ended['emitted'], commit: Commit): (event: PendingEvent) => Ended['emitted'] {
   const { events } = commit;
   if (events.length === 1 || emitted.length === 0) return () => emitted;
-  const applied = events.filter((event) => !batchOf(commit)?.failed?.has(event));
+  const applied = events.filter((event) => !commit.batch?.failed?.has(event));
   const lastOfKey = new Map(applied.map((event) => [event.delivery.key, event]));
   const byCause = new Map<PendingEvent | undefined, Ended['emitted'][number][]>();
   for (const one of emitted) {

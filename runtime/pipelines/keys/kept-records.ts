@@ -40,7 +40,6 @@ import { retry } from '../../kit/retry.ts';
 import type { SinkContext } from '../base/handler/sink-context.ts';
 import type { PipelineStore } from '../base/state/pipeline-store.ts';
 import {
-  batchOf,
   type Commit,
   type CommitPart,
   type Commits,
@@ -115,7 +114,7 @@ export class KeptRecords implements CommitPart {
   countOf(commit: Commit, keys: Set<string>): number {
     const mayForward = this.#options.intake.store.isShared || this.#hasForwarded;
     let count = 0;
-    const kept = batchOf(commit)?.kept;
+    const kept = commit.batch?.kept;
     // An iterator would allocate for each key and change.
     kept?.forEach(({ changes }, key) => {
       let hasRecord = false;
@@ -131,7 +130,7 @@ export class KeptRecords implements CommitPart {
   }
 
   addRecords(commit: Commit, draft: Draft): void {
-    const { kept, staged } = batchOf(commit) ?? {};
+    const { kept, staged } = commit.batch ?? {};
     // Its last try may have been fenced by another partition than its own.
     const only = commit.events[0]?.isSolitary ? staged?.partitions : undefined;
     if (kept !== undefined) this.#read((records) => this.#addKept(kept, draft, records, only));

@@ -5,7 +5,7 @@ import { PROBLEM_LABEL } from '../../../core/events/labels/labels.ts';
 import { labelsTextOf, parseKeyRecord } from '../../../core/events/state/key-record.ts';
 import type { HookTable, KeyProblem } from '../../../core/hooks/plugin-hooks.ts';
 import type { PipelineStore } from '../base/state/pipeline-store.ts';
-import { addressOf, type Commit, type CommitPart, recordOf } from '../event-path/commit/commit.ts';
+import { addressOf, type Commit, type CommitPart } from '../event-path/commit/commit.ts';
 
 /** This part compares a result with the key's latest record. So list it before `keyRecords`, which replaces that record. */
 export function problemLabels(
@@ -19,11 +19,11 @@ export function problemLabels(
     countOf: () => 0,
     addRecords: () => {},
     onAdded(commit) {
-      const cause = hook.isUsed() ? causeIn(recordOf(commit)) : undefined;
+      const cause = hook.isUsed() ? causeIn(commit.record) : undefined;
       if (cause === undefined) return;
       const { key } = addressOf(commit.events);
       if (cause === causeIn(mirror.attempt(() => keys.latest(key)))) return;
-      const error = view?.runs?.problemOf(parseKeyRecord(recordOf(commit) ?? null).state, key);
+      const error = view?.runs?.problemOf(parseKeyRecord(commit.record ?? null).state, key);
       problems.set(commit, { pipeline, key, cause, ...(error && { error }) });
     },
     onCommitted(commit) {

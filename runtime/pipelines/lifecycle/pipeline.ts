@@ -142,7 +142,8 @@ export class Pipeline {
   readonly #log: PluginLog;
   readonly #clock: Clock;
   #topic: Topic;
-  #stages: Stages = { source: null, sink: null };
+  /** Only read it. */
+  stages: Stages = { source: null, sink: null };
   /** Stages that have been started. */
   readonly #started = new Set<Source | Sink>();
   #generating: Promise<void> = Promise.resolve();
@@ -165,28 +166,24 @@ export class Pipeline {
   }
 
   get #source(): Source | null {
-    return this.#stages.source?.source ?? null;
+    return this.stages.source?.source ?? null;
   }
 
   get #supervisor(): GeneratorSupervisor | null {
-    return this.#stages.source?.supervisor ?? null;
+    return this.stages.source?.supervisor ?? null;
   }
 
   get #sink(): Sink | null {
-    return this.#stages.sink?.sink ?? null;
+    return this.stages.sink?.sink ?? null;
   }
 
   get state(): FlowState {
     return this.#state;
   }
 
-  get stages(): Stages {
-    return this.#stages;
-  }
-
   /** Installs stages. Null leaves the current stage in place. */
   take({ source, sink }: Stages, topic = this.#topic): void {
-    this.#stages = { source: source ?? this.#stages.source, sink: sink ?? this.#stages.sink };
+    this.stages = { source: source ?? this.stages.source, sink: sink ?? this.stages.sink };
     if (this.#sink !== null || this.reprocess === null) this.intake = this.#sink?.intake ?? null;
     this.#lastWork = NO_WORK;
     this.#topic = topic;
@@ -201,8 +198,8 @@ export class Pipeline {
       if (this.#state === 'paused') sink.pause();
       sink.run();
     }
-    if (this.#stages.source === null) return;
-    const { source, supervisor } = this.#stages.source;
+    if (this.stages.source === null) return;
+    const { source, supervisor } = this.stages.source;
     if (this.#started.has(source)) return;
     this.#started.add(source);
     if (this.#state !== 'running') source.pause();
@@ -211,7 +208,7 @@ export class Pipeline {
 
   /** How long `removeSource` needs for a generator that does not end. */
   get removeSourceMs(): number {
-    return Math.min((this.#stages.source?.endWithinMs ?? 0) + LAST_EVENTS_MS, TIMER_MS_MAX);
+    return Math.min((this.stages.source?.endWithinMs ?? 0) + LAST_EVENTS_MS, TIMER_MS_MAX);
   }
 
   /**
@@ -220,7 +217,7 @@ export class Pipeline {
    * @returns false if that takes longer than `late` allows: the source then stays, and generates nothing more
    */
   async removeSource(late: AbortSignal): Promise<boolean> {
-    const stage = this.#stages.source;
+    const stage = this.stages.source;
     this.sourceFault = null;
     if (stage === null) return true;
     stage.end();
@@ -234,7 +231,7 @@ export class Pipeline {
     stage.release();
     this.#past = sum(this.#past, sourceCounts(stage));
     this.#started.delete(stage.source);
-    this.#stages = { ...this.#stages, source: null };
+    this.stages = { ...this.stages, source: null };
     return true;
   }
 
@@ -254,7 +251,7 @@ export class Pipeline {
    * @returns false if that takes longer than `late` allows: the sink then continues
    */
   async removeSink(late: AbortSignal, tasksLate = late): Promise<boolean> {
-    const stage = this.#stages.sink;
+    const stage = this.stages.sink;
     if (stage === null) return true;
     const { sink } = stage;
     sink.pause();
@@ -298,7 +295,7 @@ export class Pipeline {
   #closeSink(sink: Sink): Promise<void> {
     this.#past = sum(this.#past, sink.counts);
     this.#started.delete(sink);
-    this.#stages = { ...this.#stages, sink: null };
+    this.stages = { ...this.stages, sink: null };
     return sink.close();
   }
 
@@ -502,7 +499,7 @@ export class Pipeline {
     const sink = this.#sink?.report.status() ?? NO_SINK;
     const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
-    const held = this.#stages.sink?.orders?.heldTimes(this.name) ?? this.#stages.sink?.loop?.clocks?.heldTimes() ?? [];
+    const held = this.stages.sink?.orders?.heldTimes(this.name) ?? this.stages.sink?.loop?.clocks?.heldTimes() ?? [];
     const unwritten =
       problem === null ? null : ({ cause: 'commit-waits', detail: `its topic cannot be written: ${problem}` } as const);
     const letter = this.letters.list().at(-1);
@@ -556,7 +553,7 @@ export class Pipeline {
 
   /** The counts of the current stages plus all earlier ones. */
   #counts(): Counts {
-    const source = this.#stages.source === null ? NO_COUNTS : sourceCounts(this.#stages.source);
+    const source = this.stages.source === null ? NO_COUNTS : sourceCounts(this.stages.source);
     return sum(sum(this.#past, source), this.#sink?.counts ?? NO_COUNTS);
   }
 

@@ -8,7 +8,7 @@ import { labelsTextOf, parseState } from '../../../core/events/state/key-record.
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { type HealthSigns, RECENT_FAILURES } from '../base/pipeline-status.ts';
 import type { PipelineStore } from '../base/state/pipeline-store.ts';
-import { addressOf, type Commit, type CommitPart, recordOf } from '../event-path/commit/commit.ts';
+import { addressOf, type Commit, type CommitPart } from '../event-path/commit/commit.ts';
 
 const MARK = `"${PROBLEM_LABEL}":`;
 const DONE = '"status":"done"';
@@ -49,7 +49,7 @@ export class FailedRuns implements CommitPart {
   addRecords(): void {}
 
   onAdded(commit: Commit): void {
-    const record = recordOf(commit);
+    const record = commit.record;
     if (record === undefined) return;
     const { key } = addressOf(commit.events);
     const labels = labelsTextOf(record);

@@ -25,7 +25,7 @@ import type { KeyStore, StoredKey } from '../../../core/events/state/key-store.t
 import { NEVER, type StoreRecord } from '../../../core/events/state/record-format.ts';
 import { pageRange } from '../../../core/events/store/ordered-store.ts';
 import type { Seams } from '../../events/shared/seams.ts';
-import { type Commit, type CommitPart, type Commits, recordOf } from '../event-path/commit/commit.ts';
+import type { Commit, CommitPart, Commits } from '../event-path/commit/commit.ts';
 import type { Draft } from '../event-path/commit/draft.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
 
@@ -93,7 +93,7 @@ export class KeepTimes implements CommitPart {
 
   #unnotedHomeOf(commit: Commit): number | undefined {
     const home = commit.events[0]?.partition;
-    return home === undefined || this.#noted.has(home) || recordOf(commit) === undefined ? undefined : home;
+    return home === undefined || this.#noted.has(home) || commit.record === undefined ? undefined : home;
   }
 
   step({ elapsedMs }: Instant): void {

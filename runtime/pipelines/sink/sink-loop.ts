@@ -110,7 +110,8 @@ export class SinkLoop {
     const { committing } = counts;
     if (committing === 0 || totals.unfinished !== committing) return false;
     committer.gathers = driver.resultsPerCommit ?? 1;
-    committer.run();
+    // The index gets its turn after this commit.
+    committer.run(null);
     if (!committer.isCommitting) return false;
     intake.pullIfRoom();
     this.#monitor.watch();
@@ -159,7 +160,7 @@ export class SinkLoop {
       { step: (now) => scheduler.wake(now), waitMs: (now) => scheduler.waitMs(now) },
       { step: () => intake.markTimers() },
       // Start events, then tasks.
-      lingering,
+      intake.store.isShared ? lingering : null,
       { step: () => gate.step(), waitMs: (now) => gate.nextMs - now.elapsedMs },
       { step: this.#start, waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
       batchWait,
@@ -187,11 +188,11 @@ export class SinkLoop {
   }
 
   readonly #start = (now: Instant, pass: Pass): void => {
-    const { disk, entries } = this.#parts;
+    const { disk, entries, options } = this.#parts;
     const { driver, isPaused } = this.#sink;
     const allowed = disk.step(now.elapsedMs);
     pass.waitsForDisk = allowed !== 'everything';
-    const { isFull } = entries;
+    const isFull = options.hasState && entries.isFull;
     pass.mayStart = !isPaused && !isFull && !pass.waitsForDisk;
     driver.step(now, { isPaused, room: isFull ? 'nothing' : allowed });
     if (driver.hasOutage && !this.#monitor.hasLogged) this.#monitor.look();

@@ -166,7 +166,7 @@ export class SinkParts {
     const { pipeline, intake, hasState, limiters, hooks, timeline } = this.options;
     const parts = [
       ...(this.tasks === null ? [] : [limiters.taskCheck, WITHDRAWALS]),
-      problemLabels(pipeline, intake.store, hooks.problem, this.options.view),
+      ...(hasState ? [problemLabels(pipeline, intake.store, hooks.problem, this.options.view)] : []),
       ...(this.runs === null ? [] : [this.runs.failed]),
       keyRecords(intake.store, this.gate),
       ...(this.tasks?.parts ?? []),
@@ -215,7 +215,11 @@ export class SinkParts {
       lingering: this.lingering,
       waitingLetters: () => (this.waitingLetters ??= new WaitingLetters({ ...this.options, scheduler, onError })),
       isWithdrawn: withdrawalCheck(peers, this.tasks === null ? 'all' : 'redriven', onChange),
-      observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
+      observers: {
+        areUsed: () => hooks.handling.isUsed() || hooks.handled.isUsed(),
+        starting: observer(hooks.handling),
+        handled: observer(hooks.handled),
+      },
     };
   }
 }

@@ -25,14 +25,7 @@ import type { StoredTask, TaskChange } from '../../../core/events/tasks/task-rec
 import type { Trip } from '../../../core/events/tasks/trip.ts';
 import { TransientMap, TransientSet } from '../../../core/kit/transient-map.ts';
 import { type Seams, systemTimer } from '../../events/shared/seams.ts';
-import {
-  addressOf,
-  type Commit,
-  type CommitPart,
-  endedTripOf,
-  type HeldCommits,
-  recordOf,
-} from '../event-path/commit/commit.ts';
+import { addressOf, type Commit, type CommitPart, type HeldCommits } from '../event-path/commit/commit.ts';
 import type { TaskIntake, TaskRecords } from './task-records.ts';
 
 /** How long a call may run before we store its task after all. The short hold applies if somebody waits for the held result. */
@@ -227,7 +220,7 @@ export class EagerStarts implements CommitPart {
   #isAwaited(commit: Commit): boolean {
     const { seams } = this.#options;
     if (commit.result.replies?.some((reply) => !reply.isLater)) return true;
-    const timerMs = dueMsOf(recordOf(commit) ?? null);
+    const timerMs = dueMsOf(commit.record ?? null);
     if (timerMs === null) return false;
     // Timers are set in wall time.
     const wallMs = seams.clock.now();
@@ -338,7 +331,7 @@ export class EagerStarts implements CommitPart {
   addRecords(): void {}
 
   onCommitted(commit: Commit): void {
-    if (endedTripOf(commit) !== undefined) this.#endedTrips -= 1;
+    if (commit.endedTrip !== undefined) this.#endedTrips -= 1;
     if (commit.result.tasks === undefined) return;
     this.#storedBegun.delete(commit);
     this.#storedWaiting.delete(commit);
@@ -347,7 +340,7 @@ export class EagerStarts implements CommitPart {
   }
 
   onUndone(commit: Commit): void {
-    const task = endedTripOf(commit) ?? this.#storedBegun.get(commit);
+    const task = commit.endedTrip ?? this.#storedBegun.get(commit);
     this.onCommitted(commit);
     if (task === undefined) return;
     for (const event of commit.events) event.isUncertain = true;

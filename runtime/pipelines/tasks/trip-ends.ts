@@ -8,7 +8,7 @@
 import type { EndedTask, StoredTask } from '../../../core/events/tasks/task-record.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { SentTasks } from '../base/handler/sent-tasks.ts';
-import { type Commit, type CommitPart, type Commits, endedTripOf } from '../event-path/commit/commit.ts';
+import type { Commit, CommitPart, Commits } from '../event-path/commit/commit.ts';
 import type { Draft } from '../event-path/commit/draft.ts';
 import type { EagerStarts } from './eager-starts.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
@@ -71,19 +71,19 @@ export class TripEnds implements CommitPart {
   }
 
   countOf(commit: Commit): number {
-    return endedTripOf(commit) === undefined ? 0 : 1;
+    return commit.endedTrip === undefined ? 0 : 1;
   }
 
   /** The job has written no chunks, so its stream needs an end only for a reader. */
   addRecords(commit: Commit, draft: Draft): void {
     const { records, hasChunkReader } = this.#options;
-    const task = endedTripOf(commit);
+    const task = commit.endedTrip;
     if (task !== undefined && hasChunkReader(task.key)) records.streams.end(task, 'done', draft);
   }
 
   onCommitted(commit: Commit): void {
     const { outcomes, onFree } = this.#options;
-    const task = endedTripOf(commit);
+    const task = commit.endedTrip;
     if (task === undefined) return;
     outcomes.forget(task.ref);
     // The task of the key's next job has the same ref, and may have been passed over as busy.

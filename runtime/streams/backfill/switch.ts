@@ -129,7 +129,7 @@ export class Switch {
     const checkRoom = roomCheckOf(intake);
     let looks = 0;
     for (const one of this.#differences()) {
-      if (one?.change.type === 'replace') checkRoom(one.key, one.change.text);
+      if (one?.change.type === 'replace') checkRoom?.(one.key, one.change.text);
       if (++looks % LOOKS_MAX === 0) yield;
     }
   }
@@ -225,7 +225,7 @@ export class Switch {
     for (const one of this.#differences()) {
       const change = one && this.#changeFor(one);
       if (one !== null && change !== null) {
-        if (one.change.type === 'replace') checkRoom(one.key, one.change.text);
+        if (one.change.type === 'replace') checkRoom?.(one.key, one.change.text);
         page.push({ key: one.key, change });
         chars += one.change.text?.length ?? 0;
         this.changed += Number(one.isOfValue);

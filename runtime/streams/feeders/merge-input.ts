@@ -77,13 +77,14 @@ export class MergeInput implements OrderedInput {
   readonly standIns: InputQueue[] | null;
   readonly rowTimes = new WeakMap<InputQueue, RowTimes>();
   clearance: Clearance | null = null;
+  /** Empty until it is known. Only read it. */
+  topicId: string;
   readonly removed = new SkippedRanges();
   readonly #input: MergedInput;
   readonly #options: InputOptions;
   /** The reads that nothing waits for yet. They never reject. */
   readonly #ahead = new Map<InputQueue, Promise<void>>();
   readonly #reads = new SerialQueues<number>();
-  #topicId: string | undefined;
   /** Where it has begun, by partition. */
   #begun: readonly GroupPosition[] = [];
   #settledAhead: InputPosition['ahead'];
@@ -98,7 +99,7 @@ export class MergeInput implements OrderedInput {
     this.#input = input;
     this.#options = options;
     this.#group = options.group;
-    this.#topicId = options.stored?.topicId;
+    this.topicId = options.stored?.topicId ?? '';
     this.#beginAt(options.stored);
     this.standIns = input.isTable ? [] : null;
   }
@@ -121,10 +122,6 @@ export class MergeInput implements OrderedInput {
     return this.#watched !== null && this.#watched.propagator.external === undefined;
   }
 
-  get topicId(): string {
-    return this.#topicId ?? '';
-  }
-
   #beginAt(position: InputPosition | undefined): void {
     this.#begun = position === undefined ? [] : placesOf(position);
     this.#settledAhead = position?.ahead;
@@ -135,7 +132,7 @@ export class MergeInput implements OrderedInput {
   lookAtOnce(): boolean {
     if (this.#ahead.size > 0 || this.#group !== null || this.#options.limitOf !== undefined) return false;
     const extent = boundsOf(this.#topic()).knownExtent?.() ?? null;
-    if (extent === null || extent.topicId !== this.#topicId) return false;
+    if (extent === null || extent.topicId !== this.topicId) return false;
     const { ends } = extent;
     if (ends.length !== this.#partitions || ends.length !== this.queues.length) return false;
     for (const queue of this.queues) {
@@ -155,7 +152,7 @@ export class MergeInput implements OrderedInput {
     // A watch misses the partitions that are added.
     if (this.isLocal && ends.length > this.#partitions) bounds.watch(this.#options.onMore, signal);
     this.#partitions = ends.length;
-    if (topicId !== this.#topicId) await this.#switchTo(topicId);
+    if (topicId !== this.topicId) await this.#switchTo(topicId);
     if (this.#group !== null) await this.#skipHandled(this.#group);
     for (const [partition, end] of ends.entries()) {
       const queue =
@@ -174,7 +171,7 @@ export class MergeInput implements OrderedInput {
   /** @returns false if the next events are not visible yet */
   async read(queue: InputQueue): Promise<boolean> {
     const from = queue.readTo;
-    await this.#ahead.get(queue);
+    if (this.#ahead.has(queue)) await this.#ahead.get(queue);
     if (queue.readTo === from) await this.#readUntil(queue, 0);
     return queue.readTo > from;
   }
@@ -312,12 +309,12 @@ export class MergeInput implements OrderedInput {
 
   async #switchTo(topicId: string): Promise<void> {
     const moved = await this.#options.findMoved(topicId);
-    if (moved === null && this.#topicId !== undefined) this.#warn('it was created again, so it is read from its start');
+    if (moved === null && this.topicId !== '') this.#warn('it was created again, so it is read from its start');
     if (moved?.isOutdated)
       this.#warn('it continues where it was at the last events move, so later events may come twice');
     this.#beginAt(moved?.position);
     this.standIns?.splice(0);
-    this.#topicId = topicId;
+    this.topicId = topicId;
   }
 
   async #skipHandled(group: string): Promise<void> {

@@ -183,7 +183,16 @@ export class MergeRun {
     const signal = AbortSignal.any([ended.signal, this.#signal]);
     if (this.#host.seams.clock.isVirtual !== true) this.#keepLooking(signal).catch(() => {}); // ended
     try {
-      yield* this.#batches();
+      for (;;) {
+        const { count } = this.wakeups;
+        if (!this.#lookAtOnce()) await raceAbort(this.#look(), this.#signal);
+        const wait = yield* this.#mergeAll();
+        this.isCutShort = this.#host.isSuspended();
+        if (!this.isCutShort && this.#hasMoved) yield* this.#store(NO_EVENTS);
+        this.#noteWait(wait);
+        this.#sleeps += 1;
+        await this.wakeups.after(count, wait === null ? this.#restMs() : backoffMs(LOOKS, this.#sleeps), this.#signal);
+      }
     } finally {
       ended.abort();
     }
@@ -194,19 +203,6 @@ export class MergeRun {
     for (;;) {
       await this.#host.seams.clock.wait(LOOKS.maxDelayMs, signal);
       this.wakeups.wake();
-    }
-  }
-
-  async *#batches(): AsyncGenerator<MergedBatch> {
-    for (;;) {
-      const { count } = this.wakeups;
-      if (!this.#lookAtOnce()) await raceAbort(this.#look(), this.#signal);
-      const wait = yield* this.#mergeAll();
-      this.isCutShort = this.#host.isSuspended();
-      if (!this.isCutShort && this.#hasMoved) yield* this.#store(NO_EVENTS);
-      this.#noteWait(wait);
-      this.#sleeps += 1;
-      await this.wakeups.after(count, wait === null ? this.#restMs() : backoffMs(LOOKS, this.#sleeps), this.#signal);
     }
   }
 

@@ -144,6 +144,7 @@ export class Merges {
       erased: () => this.#erased && isAmong.bind(null, this.#erased),
       isSuspended: () => this.#isSuspended || taker?.isFull === true || !this.#mayRun(run, name),
       onWait: (cause) => {
+        if (cause === null && !waits.isWaiting) return;
         waits.isWaiting = cause !== null;
         this.#feeders.waits.note(name, 'merge', cause);
       },

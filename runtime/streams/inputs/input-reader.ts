@@ -287,9 +287,8 @@ export class InputReader implements NotingSubscription {
     });
   }
 
-  async progress(deliveries: readonly Delivery[]): Promise<HeldOffsets> {
-    if (this.reading === null) throw new FencedError('it no longer reads its inputs');
-    return await this.reading.hold(deliveries);
+  progress(deliveries: readonly Delivery[]): Promise<HeldOffsets> {
+    return this.reading?.hold(deliveries) ?? Promise.reject(new FencedError('it no longer reads its inputs'));
   }
 
   assignments(): ReadonlyMap<number, number> {

@@ -1,7 +1,7 @@
 /**
  * Stores how far a stream has settled its inputs, in the commit of its steps (E611).
  *
- *     claim ─▶ a commit to the state topic alone has the position as a note ─▶ within 250 ms, the checkpoint's znode has it too
+ *     claim ─▶ a commit to the state topic alone has the position as a note ─▶ within a second, the checkpoint's znode has it too
  *           └▶ any other commit writes that znode itself
  *
  * The znode names its owner, and each write checks its version. So a claim, or a reprocess, ends the commits of the previous reader.
@@ -24,6 +24,8 @@ import type { Topic } from '../../pipelines/base/topics/topic.ts';
 import { parseCheckpoint } from '../../pipelines/event-path/source/checkpoint.ts';
 
 const SAVE_MS = 250;
+/** A start finds the note, so the znode only shortens its search. Each write of that costs a sync on every replica. */
+const SAVE_AFTER_NOTE_MS = 1000;
 /** After so many commits the znode is written anyway, so that a start reads little of the state topic. */
 const COMMITS_MAX = 32;
 
@@ -181,9 +183,10 @@ export class StoredPosition {
    * @throws FencedError
    */
   async hold(next: () => SettledPosition, onCommitted: () => void): Promise<HeldOffsets> {
-    const release = await this.#acquire();
+    const acquiring = this.#acquire();
+    const release = acquiring instanceof Promise ? await acquiring : acquiring;
     try {
-      const version = await this.#knownVersion();
+      const version = this.#version ?? (await this.#knownVersion());
       return this.#partOf(next(), version, { release, onCommitted });
     } catch (error) {
       release();
@@ -205,7 +208,7 @@ export class StoredPosition {
       this.#count = position.count;
       onCommitted();
       this.#user.onMoved();
-      if (this.#notesFrom !== undefined) this.saveSoon();
+      if (this.#notesFrom !== undefined) this.saveSoon(SAVE_AFTER_NOTE_MS);
     };
     const end = (act: () => void) => (): void => {
       if (!isOpen) return;
@@ -215,7 +218,7 @@ export class StoredPosition {
     };
     return {
       ops: [opOf(path, stamped, version)],
-      notes: () => [inputsNote(stamped)],
+      notes: () => inputsNote(stamped),
       committed: end(() => {
         [this.#version, this.#saved] = [version + 1, JSON.stringify(position)];
         commit();
@@ -233,13 +236,13 @@ export class StoredPosition {
   }
 
   /** For a position that has moved without a commit, or is only in a note. */
-  saveSoon(): void {
+  saveSoon(afterMs = SAVE_MS): void {
     const { seams } = this.#place;
     const { signal } = this.#user;
     if (this.#isSavePlanned) return;
     this.#isSavePlanned = true;
     const save = async (): Promise<void> => {
-      await seams.clock.wait(SAVE_MS, signal);
+      await seams.clock.wait(afterMs, signal);
       this.#isSavePlanned = false;
       await this.save();
     };
@@ -280,12 +283,14 @@ export class StoredPosition {
   }
 
   /** A transaction that is abandoned with an unknown outcome never releases the lock. */
-  async #acquire(): Promise<() => void> {
+  #acquire(): (() => void) | Promise<() => void> {
+    const { signal } = this.#user;
+    const isFree = this.#lock.size === 0 && !signal.aborted;
     const { ready, release } = this.#lock.reserve();
-    await raceAbort(ready, this.#user.signal).catch(() => {
+    const fenced = (): never => {
       throw new FencedError('it no longer reads its inputs');
-    });
-    return release;
+    };
+    return isFree ? release : raceAbort(ready, signal).then(() => release, fenced);
   }
 
   /** A higher serial number is that of a commit which has seemed to fail. Only a new reader can continue from it. */

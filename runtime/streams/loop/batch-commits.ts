@@ -5,7 +5,7 @@ import { FencedError } from '../../../core/events/results/failure.ts';
 import { eventCount } from '../../../core/events/scheduling/pending-event.ts';
 import type { Ranges } from '../../../core/events/scheduling/ranges.ts';
 import type { OperatorBatch } from '../../pipelines/base/handler/outcome.ts';
-import { batchOf, type Commit, type CommitListener } from '../../pipelines/event-path/commit/commit.ts';
+import type { Commit, CommitListener } from '../../pipelines/event-path/commit/commit.ts';
 import type { Fates } from '../../pipelines/event-path/fates.ts';
 
 export class BatchCommits implements CommitListener {
@@ -19,7 +19,7 @@ export class BatchCommits implements CommitListener {
 
   onCommitted(commits: readonly Commit[]): void {
     for (const commit of commits) {
-      const batch = batchOf(commit);
+      const batch = commit.batch;
       if (batch === undefined) this.#fates.onCommitted([commit]);
       else this.#onBatch(commit, batch);
     }
@@ -37,7 +37,7 @@ export class BatchCommits implements CommitListener {
   }
 
   onRefused(commit: Commit, error: unknown): void {
-    const batch = batchOf(commit);
+    const batch = commit.batch;
     if (batch === undefined) return this.#fates.onRefused(commit, error);
     batch.staged?.aborted(error instanceof FencedError ? 'fenced' : 'refused');
     const events = commit.events.flatMap((one) => this.#ranges.unpack(one));
@@ -46,7 +46,7 @@ export class BatchCommits implements CommitListener {
   }
 
   onDiscarded(commit: Commit): void {
-    batchOf(commit)?.staged?.aborted(commit.events.some(({ status }) => status === 'revoked') ? 'fenced' : 'refused');
+    commit.batch?.staged?.aborted(commit.events.some(({ status }) => status === 'revoked') ? 'fenced' : 'refused');
     this.#fates.onDiscarded(commit);
   }
 }

@@ -114,6 +114,7 @@ export class StreamLoop implements Driver {
     const { hooks } = this.#sink.parts.fates;
     if (runner.isOccupied) return;
     runner.states.follow();
+    if (!this.#scheduler.mayHaveNext) return;
     this.#gates.now = now;
     hooks.begin();
     while (!runner.isOccupied && !runner.isFull) {

@@ -55,11 +55,11 @@ export class BatchOutcomes {
     const kept = output.kept === null ? undefined : encodeKept(output, this.#parts.newRoomCheck(), this.#parts);
 
     // What has passed the last operator goes to the handler, if the pipeline has one.
-    const startedMs = seams.clock.now();
+    const startedMs = handler === null ? 0 : seams.clock.now();
     const handled = handler === null || passed.length === 0 ? NO_HANDLER : await handler.run(passed);
     if (handled === null) return null;
-    const call = { startedMs, endedMs: seams.clock.now(), inputs: passed };
     const { result } = handled;
+    const call = result.events?.length ? { startedMs, endedMs: seams.clock.now(), inputs: passed } : undefined;
     clocks?.onHandled(passed, result.events ?? []);
 
     const { letters, replies, skipped } = this.#collectGivenUp(output, failed, handled);
@@ -72,7 +72,7 @@ export class BatchOutcomes {
       batch: {
         ...this.#blameOf(output, failed),
         describe: (error) => this.#describe(error, emitted),
-        call: result.events?.length ? call : undefined,
+        call,
         discarded,
         inputTimes: output.inputTimes,
         changes,

@@ -1,7 +1,7 @@
 /** What one batch or tick has produced so far. */
 
 import type { Delivery, EmittedEvent } from '../../../core/events/contracts.ts';
-import type { KeptBatch } from '../../../core/events/operators/kept-batch.ts';
+import type { KeptBatch, RoomCheck } from '../../../core/events/operators/kept-batch.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import type { KeptChanges } from '../../../core/events/results/kept-changes.ts';
 import type { Reply } from '../../../core/events/results/reply.ts';
@@ -73,7 +73,7 @@ export function sizeOf({ changedKeys, emitted, kept, passed, discards, badResult
 /** See `KeptBatch.encode`. A value that cannot be kept fails alone. */
 export function encodeKept(
   { kept, badResults }: BatchOutput,
-  check: (storedKey: string, text: string | null) => void,
+  check: RoomCheck | null,
   { links: [link], topic }: { readonly links: readonly OperatorLink[]; readonly topic: string },
 ): KeptChanges | undefined {
   if (kept === null || link === undefined) return undefined;

@@ -85,6 +85,7 @@ export class HeldClocks {
   uncommitted = 0;
   /** Whether the handler has given an event an earlier time than the results that it got, such as the start of a window. */
   hasBackdated = false;
+  readonly canHold: boolean;
   readonly hold: Hold;
   /** The positions of the operators that emit when the hold releases them. */
   readonly #released: readonly number[];
@@ -102,6 +103,7 @@ export class HeldClocks {
   constructor(links: readonly TimedLink[], retimes: boolean, holdOf: (clocks: HeldClocks) => Hold, timers: Timers) {
     this.#timers = timers;
     this.#links = links;
+    this.canHold = links.some(({ timed }) => timed.holds !== 'nothing');
     this.#released = links.flatMap(({ at, timed }) => (timed.holds === 'watermark' ? at : []));
     this.#keepsTime = retimes ? false : links[0]?.position === 0 ? true : null;
     this.hold = holdOf(this);
@@ -119,10 +121,6 @@ export class HeldClocks {
   /** It has the list of feeders. */
   #firstTableIn({ tables }: PartitionState): StateStore | undefined {
     return tables[this.#links[0]?.at ?? 0];
-  }
-
-  get canHold(): boolean {
-    return this.#links.some(({ timed }) => timed.holds !== 'nothing');
   }
 
   /** If so, only a loaded state tells whether the results of committed events are out. */

@@ -101,7 +101,7 @@ export class OperatorRunner implements Runner {
   /** A handler may take any time. */
   get batchesPerCommit(): number {
     const { stage, gathering } = this.#parts;
-    if (stage !== null) return 1;
+    if (stage !== null || this.#running.size === 0) return 1;
     // Batches that run side by side end that much more often.
     const meanMs = (this.#times.meanMs ?? Infinity) / Math.max(1, this.#running.size);
     return gathering.batchesPerCommit(Math.max(0, ...this.#running.values()), meanMs);

@@ -1,5 +1,6 @@
 /** What the batches, ticks and outcomes of one operator runner share. */
 
+import type { RoomCheck } from '../../../core/events/operators/kept-batch.ts';
 import type { PartitionState } from '../../../core/events/operators/partition-state.ts';
 import type { Ranges } from '../../../core/events/scheduling/ranges.ts';
 import type { Operator } from '../../../core/hooks/operator.ts';
@@ -40,7 +41,7 @@ export interface RunnerParts extends StepParts {
   readonly gaps: InputGaps | null;
   readonly discards: Discards;
   /** See `roomCheckOf`. */
-  readonly newRoomCheck: () => (key: string, text: string | null) => void;
+  readonly newRoomCheck: () => RoomCheck | null;
   readonly isSourceDown: (isIdling: boolean) => Promise<boolean>;
   readonly clocks: HeldClocks | null;
   readonly orders: TimeOrders;

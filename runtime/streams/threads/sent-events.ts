@@ -4,10 +4,10 @@ import { deserialize, serialize } from 'node:v8';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type PackedRecords, packRecords, unpackRecords } from '../../../core/events/envelope/carried-record.ts';
 import { copyData } from '../../../core/events/envelope/data-copy.ts';
-import { survivesJson } from '../../../core/events/operators/state-values.ts';
 import { DeliveredRange, eventsIn, type RangePlace } from '../../../core/events/records/event-range.ts';
 import { StoredRange, type StoredRecords } from '../../../core/events/records/stored-range.ts';
 import type { Failure } from '../../../core/events/results/failure.ts';
+import { isPlainData } from '../../../core/kit/plain-data.ts';
 import { OrderedRange, type SentOrderedRange } from '../inputs/ordered-range.ts';
 
 interface Holder {
@@ -41,7 +41,7 @@ export function receiveEvents<One extends Holder>({ json, carried, special }: Se
 
 /** Null for plain JSON. An instance of a class takes the form that a topic would store. @throws if it has none */
 export function specialBytesOf(data: unknown): Uint8Array | null {
-  if (data === undefined || survivesJson(data)) return null;
+  if (data === undefined || isPlainData(data)) return null;
   try {
     return serialize(copyData(data));
   } catch {

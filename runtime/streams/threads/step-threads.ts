@@ -208,7 +208,7 @@ class StreamThreads implements StepThreads {
       faultOf: async (outputs) => (await refused?.faultOf(receiveEvents<OperatorOutput>(outputs))) ?? null,
       checkRoom(records) {
         const check = newRoomCheck();
-        return records.map(([key, text]) => thrownBy(() => check(key, text)));
+        return records.map(([key, text]) => thrownBy(() => check?.(key, text)));
       },
       call: (call) => (this.#calls as RemoteCalls).call(call),
     };

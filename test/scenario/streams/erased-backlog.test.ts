@@ -3,7 +3,7 @@
 import { defineOperator } from 'threadkeeper/plugin';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
-import type { Runtime } from '../../../runtime/app/index.ts';
+import type { PipelineSettings, Runtime } from '../../../runtime/app/index.ts';
 import { testTopology } from '../../../runtime/app/testing.ts';
 import { eventually } from '../../support/eventually.ts';
 import { findFreePorts } from '../../support/free-ports.ts';
@@ -109,7 +109,7 @@ for (const propagator of ['log', 'memory'])
 const inList = (event: ReturnType<typeof ofUser>) => ({ ...event, data: [event.data] });
 const OWN = defineOperator({
   name: 'own',
-  create: () => ({ apply: (event) => [{ event: { ...event, partitionkey: event.subject }, topic: null }] }),
+  create: () => ({ apply: (event) => [{ event: { ...event, partitionkey: String(event.subject) }, topic: null }] }),
 });
 const REKEYING = {
   map: [MAP],
@@ -119,7 +119,7 @@ const REKEYING = {
 };
 
 async function withBacklog(operators: readonly unknown[]) {
-  const pipelines = [{ ...ofOperators(...operators), to: 'out' }];
+  const pipelines = [unchecked<PipelineSettings>({ ...ofOperators(...operators), to: 'out' })];
   const topics = { numbers: { partitions: 2 }, out: { partitions: 1 } };
   const ensemble = { replicas: 1, clientPort: null, dataDir: site.dataDir };
   const app = await start({ config: { propagator: 'log', ensemble, pipelines, topics }, log() {} });

@@ -30,7 +30,8 @@ class Backlog<Item> implements FeedOutlet {
     const isFull = this.#waiting.length === WAITING_MAX || this.#bytes > WAITING_BYTES_MAX;
     if (isFull) this.finish(new Error(`the reader is ${this.#waiting.length} events behind`));
     if (this.end !== null) return;
-    const bytes = largeBytesOf(item);
+    // The reader usually takes it at once, and one item adds little to the bound.
+    const bytes = this.#waiting.length === 0 ? 0 : largeBytesOf(item);
     this.#waiting.push({ item, bytes });
     this.#bytes += bytes;
     this.#wake();

@@ -19,6 +19,7 @@ import {
 import type { PositionNote } from '../../../../core/events/groups/position-note.ts';
 import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
 import { countOf } from '../../../../core/events/records/event-range.ts';
+import { eventRecords } from '../../../../core/events/records/own-records.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { HeldOffsets } from '../../shared/batch-commits.ts';
@@ -185,7 +186,7 @@ export class OffsetCommits {
       aborted: giveUp,
       notes: () => {
         noted = moves.filter(({ settled }) => settled.length > 0 || notes?.areDue).map((move) => this.#noteOf(move));
-        return noted.flatMap((note) => notes?.eventOf(note) ?? []);
+        return eventRecords(noted.flatMap((note) => notes?.eventOf(note) ?? []));
       },
       commitBy(append) {
         if (!parts.has(giveUp)) throw new FencedError('the member has left its group');

@@ -13,7 +13,6 @@ import { eventRecords, type OwnRecords } from '../../../../core/events/records/o
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
-import type { HeldOffsets } from '../../../events/shared/batch-commits.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 
@@ -78,15 +77,10 @@ export async function openPart({ writes, subscription, fence = null, signal }: P
     };
     const prepareState = async (): Promise<void> => {
       if (!stateTopic || !held) return;
-      const all = withNotes(state, held);
-      const direct = stateTopic.prepareOwn?.(all.map(recordsOf), signal);
-      parts.push(
-        await (direct ??
-          stateTopic.prepare(
-            all.flatMap(({ events }) => events),
-            signal,
-          )),
-      );
+      const notes = held.notes();
+      const direct = stateTopic.prepareOwn?.(withNotes(notes, state), signal);
+      const events = () => [...notes.events(), ...state.flatMap((one) => one.events)];
+      parts.push(await (direct ?? stateTopic.prepare(events(), signal)));
     };
     const outcomes = await Promise.allSettled([prepareOthers(), prepareState()]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
@@ -119,7 +113,7 @@ export async function commitBatch({ writes, subscription, signal }: PartRequest)
   try {
     signal.throwIfAborted();
     if (isCurrent?.() === false) throw new FencedError('a partition has moved');
-    const committing = held.commitBy(() => state.append?.(withNotes(publishes, held).map(recordsOf)) ?? null);
+    const committing = held.commitBy(() => state.append?.(withNotes(held.notes(), publishes)) ?? null);
     if (committing !== null) await raceAbort(committing, signal);
     return committing !== null;
   } finally {
@@ -128,12 +122,10 @@ export async function commitBatch({ writes, subscription, signal }: PartRequest)
 }
 
 /** Notes come first: a store of keys recognizes its topic by the last record, and an erase has to be able to remove that. */
-function withNotes(state: readonly TopicEvents[], held: HeldOffsets): readonly Omit<TopicEvents, 'topic'>[] {
-  return [{ events: held.notes() }, ...state];
-}
-
-function recordsOf(some: Omit<TopicEvents, 'topic'>): OwnRecords {
-  return some.records ?? eventRecords(some.events);
+function withNotes(notes: OwnRecords, state: readonly TopicEvents[]): readonly OwnRecords[] {
+  const lists = [notes];
+  for (const one of state) lists.push(one.records ?? eventRecords(one.events));
+  return lists;
 }
 
 /** Both lists, the part's first. Both may create the same missing parents, so duplicates are removed. */

@@ -14,7 +14,7 @@ import { keyOfChunkRecord } from '../../../../core/events/key-streams/stream-not
 import type { KeyFilter } from '../../../../core/events/labels/label-index.ts';
 import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
-import type { KeptTableOutline } from '../../../../core/events/state/kept-values.ts';
+import type { KeptState, KeptTableOutline } from '../../../../core/events/state/kept-values.ts';
 import {
   exportedTimers,
   type KeyRecord,
@@ -119,9 +119,12 @@ export class KeyStates {
   readonly #recordObservers = new Set<Observer<unknown>>();
   readonly #comparers = new Set<Comparer>();
   readonly #selected = new SelectedStates({
-    read: (use) => this.#readIfReady(use),
-    stateIn: (records, key) => this.stateIn(records, key),
-    isPartial: (records, key) => this.#isPartial(records.key(key)?.text ?? null),
+    read: (use) => this.#store.mirror.readIfReady(use),
+    shownIn: (records, key) => {
+      const text = records.key(key)?.text ?? null;
+      const json = JSON.stringify(this.stateIn(records, key, parseKeyRecord(text)));
+      return { json, isPartial: this.#isPartial(text) };
+    },
   });
   readonly #comparisons = new SharedFeeds<unknown>((change) => copyData(change, 'shared'));
   readonly #ending = sharedAbort();
@@ -175,6 +178,17 @@ export class KeyStates {
         for (const watcher of watchers) watcher.error(error);
       }
     };
+    const onRecord = (record: StoreRecord): void => {
+      if (this.#streamReaders.size > 0) this.#wakeChunkReaders(record);
+      if (this.#watchers.size + this.#touchListeners.size === 0) return;
+      const key = this.#keyOf(record);
+      if (key !== null) this.#touch(key, record);
+      if (key === null || !this.#watchers.has(key) || changed.has(key)) return;
+      if (view === undefined) return tell(key);
+      // A view reads several records, so it waits for the rest of the commit.
+      changed.add(key);
+      queueMicrotask(() => tell(key));
+    };
     this.#store = store;
     this.#view = view;
     store.touch = (key, why) => this.#touch(key, why ?? 'task');
@@ -182,16 +196,8 @@ export class KeyStates {
     this.#listenToCommits();
     this.#stopListening();
     this.#stopListening = store.listen({
-      onRecord: (record) => {
-        if (this.#streamReaders.size > 0) this.#wakeChunkReaders(record);
-        if (this.#watchers.size + this.#touchListeners.size === 0) return;
-        const key = this.#keyOf(record);
-        if (key !== null) this.#touch(key, record);
-        if (key === null || !this.#watchers.has(key) || changed.has(key)) return;
-        if (view === undefined) return tell(key);
-        // A view reads several records, so it waits for the rest of the commit.
-        changed.add(key);
-        queueMicrotask(() => tell(key));
+      onRecords: (records) => {
+        if (this.#streamReaders.size + this.#watchers.size + this.#touchListeners.size > 0) records.forEach(onRecord);
       },
       onLoaded: sendAll,
       onHalted: (cause) => this.#fail(cause),
@@ -325,26 +331,24 @@ export class KeyStates {
   }
 
   #listenToCommits(): void {
-    const onApplying = (record: StoreRecord): void => {
-      const key = this.#keyOf(record);
-      if (key === null) return;
-      this.#selected.onApplying(key);
-      for (const observer of this.#recordObservers) observer.next(record);
-      for (const comparer of this.#comparers) this.#compare(comparer, key);
+    const onApplying = (records: readonly StoreRecord[]): void => {
+      for (const record of records) {
+        const key = this.#keyOf(record);
+        if (key === null) continue;
+        // A kept value does not depend on its history.
+        if (record.type === 'key' || this.#view !== KEPT_VIEW) this.#selected.onApplying(key);
+        for (const observer of this.#recordObservers) observer.next(record);
+        for (const comparer of this.#comparers) this.#compare(comparer, key);
+      }
     };
     this.#store.onApplying = this.#commitObservers.size === 0 ? null : onApplying;
-  }
-
-  #readIfReady<Result>(use: (records: KeyStore) => Result): Result | undefined {
-    const { mirror } = this.#store;
-    return mirror.attempt(() => mirror.read(use));
   }
 
   #compare({ compare, observer, changing }: Comparer, key: string): void {
     if (changing.has(key)) return;
     const read = <Result>(use: (records: KeyStore) => Result): Result | undefined => {
       try {
-        return this.#readIfReady(use);
+        return this.#store.mirror.readIfReady(use);
       } catch (error) {
         return void observer.error(error);
       }
@@ -359,7 +363,8 @@ export class KeyStates {
 
   /** The key whose shown state the record may change. */
   #keyOf(record: StoreRecord): string | null {
-    return record.type === 'key' ? record.key : this.#view === undefined ? null : viewedKeyOf(record);
+    if (record.type === 'key') return record.key;
+    return this.#view === undefined ? null : viewedKeyOf(record);
   }
 
   get #hasObservers(): boolean {
@@ -514,7 +519,9 @@ export class KeyStates {
 
   /** @internal The state that programs see. Call it inside a query. */
   stateIn(records: KeyStore, key: string, record: KeyRecord = parseKeyRecord(records.key(key)?.text ?? null)): unknown {
-    if (this.#view === undefined) return record.state;
+    if (this.#view === undefined || record.state === undefined) return record.state;
+    // A kept value is JSON already, and needs no entries.
+    if (this.#view === KEPT_VIEW) return (record.state as KeptState).value ?? undefined;
     return shownState(this.#view, viewedKey(key, record, new StoredEntries(records, key)));
   }
 

@@ -38,8 +38,8 @@ const LONGEST_ID = 'x'.repeat(32);
  */
 export type StoreKind = 'durable' | 'memory' | 'none';
 
-interface StoreListener extends Partial<Omit<MirrorListener, 'onApplying' | 'onRecords'>> {
-  /** A record was committed, here or by another process. */
+interface StoreListener extends Partial<Omit<MirrorListener, 'onApplying'>> {
+  /** Like `onRecords`, for each record. */
   onRecord?(record: StoreRecord): void;
   /** If it is set, `onRecord` gets only the notes whose names begin with it. */
   readonly notes?: string;
@@ -61,7 +61,7 @@ export class PipelineStore {
   readonly mirror: StateMirror;
   readonly keys = new UncommittedKeys((key) => this.mirror.read((records) => records.key(key)?.text ?? null));
   /** Called before each committed record. It is set only while somebody compares keys with what they were. */
-  onApplying: ((record: StoreRecord) => void) | null = null;
+  onApplying: ((records: readonly StoreRecord[]) => void) | null = null;
   /** Call it when a key has changed without a record: an event of it has come or gone, or a task of it has begun. */
   touch: (key: string, why?: 'published' | 'finished') => void = () => {};
   /** Whether a program follows the key's commits. */
@@ -82,17 +82,15 @@ export class PipelineStore {
     this.mirror = new StateMirror(
       { ...options, topic: options.kind === 'durable' ? options.topic : null },
       {
-        onApplying: (records) => {
-          for (const record of records) this.onApplying?.(record);
-        },
+        onApplying: (records) => this.onApplying?.(records),
         onRecords(records) {
           // One that begins to listen meanwhile finds all these records in the store.
-          const all = [...listeners];
-          for (const record of records) {
-            const name = record.type === 'note' ? record.name : '';
-            for (let at = 0; at < all.length; at += 1) {
-              const listener = all[at] as StoreListener;
-              if (name.startsWith(listener.notes ?? '') && listeners.has(listener)) listener.onRecord?.(record);
+          for (const listener of [...listeners]) {
+            if (listeners.has(listener)) listener.onRecords?.(records);
+            for (let at = 0; at < records.length && listener.onRecord !== undefined; at += 1) {
+              const record = records[at] as StoreRecord;
+              const name = record.type === 'note' ? record.name : '';
+              if (name.startsWith(listener.notes ?? '') && listeners.has(listener)) listener.onRecord(record);
             }
           }
         },

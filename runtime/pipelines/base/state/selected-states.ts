@@ -19,8 +19,7 @@ export interface StatesSelection {
 interface StateReader {
   /** Returns undefined while the store loads. Each selection is listed again after that. */
   read<Result>(use: (records: KeyStore) => Result): Result | undefined;
-  stateIn(records: KeyStore, key: string): unknown;
-  isPartial(records: KeyStore, key: string): boolean;
+  shownIn(records: KeyStore, key: string): Shown;
 }
 
 interface Follower {
@@ -65,7 +64,9 @@ export class SelectedStates {
   onApplying(key: string): void {
     const [all, comparing] = [this.#followers, this.#changing.get(key)];
     if (all.length === 0 || all === comparing) return;
-    const followers = comparing === undefined ? all : all.filter((one) => !comparing.includes(one));
+    const followers: Follower[] = [];
+    for (const one of all) if (key.startsWith(one.prefix) && !comparing?.includes(one)) followers.push(one);
+    if (followers.length === 0) return;
     const before = this.#look(key, followers);
     this.#changing.set(key, all);
     queueMicrotask(() => {
@@ -76,15 +77,13 @@ export class SelectedStates {
   }
 
   /** If a view throws, only the followers that select the key fail. */
-  #look(key: string, followers: readonly Follower[]): Look | undefined {
-    let selecting = followers.filter(({ prefix }) => prefix === '' || key.startsWith(prefix));
-    if (selecting.length === 0) return UNSELECTED;
+  #look(key: string, followers: Follower[]): Look | undefined {
+    let selecting = followers;
     try {
       return this.#reader.read((records) => {
         selecting = withLabels(selecting, records, key);
         if (selecting.length === 0) return UNSELECTED;
-        const json = JSON.stringify(this.#reader.stateIn(records, key));
-        return { selecting: new Set(selecting), json, isPartial: this.#reader.isPartial(records, key) };
+        return { selecting: new Set(selecting), ...this.#reader.shownIn(records, key) };
       });
     } catch (error) {
       for (const { observer } of selecting) observer.error(error);

@@ -196,7 +196,7 @@ export class StateMirror {
     this.#standingOf = standingOf;
     this.#records.phases.setRule(standingOf);
     // For a new store, this is the whole repair. Otherwise the next list finishes it.
-    this.attempt(() => this.read(({ phases }) => phases.repairSome()));
+    this.readIfReady(({ phases }) => phases.repairSome());
   }
 
   /** Call it inside a step. It interrupts the step if the store is not ready, or fails. */
@@ -207,6 +207,16 @@ export class StateMirror {
       this.#onFailure(error);
     }
     throw new StoreUnavailable(`pipeline ${this.#options.pipeline} is loading its store of keys`);
+  }
+
+  /** A step that only reads. @returns like `attempt` */
+  readIfReady<Result>(use: (records: KeyStore) => Result): Result | undefined {
+    try {
+      return this.isReady ? use(this.#records) : undefined;
+    } catch (error) {
+      if (!(error instanceof StoreUnavailable)) this.#onFailure(error);
+      return undefined;
+    }
   }
 
   /** Runs a step that is due again after `onLoaded` anyway. @returns undefined if the store is not ready, or interrupts the step */
@@ -260,13 +270,15 @@ export class StateMirror {
     write: Write,
     onWritten?: () => void,
   ): Promise<void> {
-    const topic = await this.#options.topic?.own.create();
+    const { own } = this.#options.topic ?? {};
+    const topic = own?.current ?? (await own?.create());
     if (this.#status === 'absent') await this.catchUp();
-    while (this.#hasUnsaved(1) && this.#memory.room < 0 && this.isReady && !this.#mayFixSave(wanted))
+    while (this.#memory.room < 0 && this.#hasUnsaved(1) && this.isReady && !this.#mayFixSave(wanted))
       await this.#save();
     // The save reports its own failure.
     if (this.#lastRound !== null && wanted.length > FLUSH.keys) await this.#lastRound.catch(() => {});
-    const records = await this.whenReady(() => this.read(asStored));
+    const atOnce = this.halted === null ? this.readIfReady(asStored) : undefined;
+    const records = atOnce ?? (await this.whenReady(() => this.read(asStored)));
     const publishes = topic === undefined ? [] : [new OwnEvents(topic, this.#numbered(records))];
     const unreadId = topic === undefined || records.length === 0 ? null : this.#idPrefix + this.#idCount;
     const commit = write(publishes).then(() => {
@@ -287,11 +299,9 @@ export class StateMirror {
   apply(records: readonly StoreRecord[]): void {
     this.#listener.onApplying?.(records);
     // A store that is being loaded gets them from the topic.
-    this.attempt(() =>
-      this.read((stored) => {
-        for (let at = 0; at < records.length; at += 1) stored.apply(records[at] as StoreRecord);
-      }),
-    );
+    this.readIfReady((stored) => {
+      for (let at = 0; at < records.length; at += 1) stored.apply(records[at] as StoreRecord);
+    });
     this.#listener.onRecords(records);
     // A store on disk is checked when it closes. Earlier reads would fill its cache, and find the damage that a test has planted.
     if (!this.isOnDisk && this.#recounts.isDue()) this.#recount();
@@ -582,7 +592,7 @@ export class StateMirror {
   }
 
   #saveSoon(): void {
-    if (!this.isOnDisk || this.#saving !== null || this.#closing.signal.aborted) return;
+    if (!this.isOnDisk || this.#saving !== null || this.#closing.signal.aborted) return void this.#countUnsaved();
     const { startTimer = systemTimer } = this.#options.seams;
     const save = (): void => void this.#save().catch(() => {}); // closed
     const isDue = this.#hasUnsaved(SAVE.atShare) || unsavedChanges.shouldSave(this);

@@ -18,6 +18,10 @@ interface CommitBase {
   readonly result: RepliedResult;
   /** The dead letters of the result's `unread` events. */
   readonly unread?: readonly DeadLetter[];
+  /** Only some kinds have these. */
+  readonly record?: string | null | undefined;
+  readonly endedTrip?: StoredTask;
+  readonly batch?: OperatorBatch | undefined;
   /** Called once, however the commit ends. */
   readonly onSettled?: ((isCommitted: boolean) => void) | undefined;
 }
@@ -29,7 +33,6 @@ interface HandledCommit extends CommitBase {
   record: string | null | undefined;
   /** The task of the trip that this commit ends. The record includes its outcome. */
   readonly endedTrip?: StoredTask;
-  readonly batch?: OperatorBatch | undefined;
   /** Set if `onFailure` has dealt with the failure. */
   readonly givenUp?: GivenUp;
 }
@@ -131,22 +134,10 @@ export function addressOf(events: readonly PendingEvent[]): { readonly partition
   return { partition: event?.partition ?? 0, key: event?.delivery.key ?? '' };
 }
 
-export function recordOf(commit: Commit): string | null | undefined {
-  return commit.type === 'handled' || commit.type === 'given-up' ? commit.record : undefined;
-}
-
-export function endedTripOf(commit: Commit): StoredTask | undefined {
-  return commit.type === 'handled' ? commit.endedTrip : undefined;
-}
-
-export function batchOf(commit: Commit): OperatorBatch | undefined {
-  return commit.type === 'handled' ? commit.batch : undefined;
-}
-
 export function lettersOf(commit: Commit): readonly DeadLetter[] {
   if (commit.type === 'given-up' && commit.givenUp.fate === 'dead-letter')
     return [commit.givenUp.letter, ...(commit.unread ?? [])];
-  return commit.unread ?? batchOf(commit)?.letters ?? [];
+  return commit.unread ?? commit.batch?.letters ?? [];
 }
 
 /** Adds what the subscription needs to settle the event, or the range. */

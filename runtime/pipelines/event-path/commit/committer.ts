@@ -53,7 +53,6 @@ import type { Intake } from '../intake/intake.ts';
 import {
   addressOf,
   addSettles,
-  batchOf,
   type Commit,
   type CommitListener,
   type CommitPart,
@@ -61,7 +60,6 @@ import {
   type HeldCommits,
   isDiscarded,
   lettersOf,
-  recordOf,
 } from './commit.ts';
 import { CommitParts } from './commit-parts.ts';
 import { CommitQueue } from './commit-queue.ts';
@@ -296,15 +294,16 @@ export class Committer implements Commits, HeldCommits {
       const { result } = next;
       if (result.znodes !== undefined) for (const { path } of result.znodes) paths.add(path);
       let records = this.#parts.countOf(next, keys);
-      const tables = batchOf(next)?.changes?.tables;
+      const tables = next.batch?.changes?.tables;
       if (tables !== undefined) {
         joined ??= new JoinedChanges();
         records += joined.growthBy(tables);
       }
       let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, records);
       if (result.events !== undefined) for (const { topic } of result.events) isFitting &&= fits(topic, 1);
-      if (letters.place !== null) isFitting &&= fits(letters.place.name, lettersOf(next).length);
-      if (result.replies !== undefined) isFitting &&= fits(replies.topic, result.replies.length);
+      const letterCount = lettersOf(next).length;
+      if (letterCount > 0 && letters.place !== null) isFitting &&= fits(letters.place.name, letterCount);
+      if (result.replies?.length) isFitting &&= fits(replies.topic, result.replies.length);
       if (!isFitting && group.length > 0) break;
       group.push(next);
       if (tables !== undefined) joined?.add(tables);
@@ -409,7 +408,9 @@ export class Committer implements Commits, HeldCommits {
     if (isLarge && isTurnOver(seams.clock)) await takeTurn(seams.clock);
     const publishes = [...emission.publishes];
     if (deadLetters.length > 0) publishes.push(...(await letters.forTransaction(deadLetters, this.#options.signal)));
-    const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
+    const { mirror } = intake.store;
+    const draftOf = (): Draft => this.#draftOf(group, emission);
+    const draft = (mirror.halted === null ? mirror.attempt(draftOf) : undefined) ?? (await mirror.whenReady(draftOf));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
     const { joint = [], earlier = [] } = Object.groupBy(publishes, ({ topic }) =>
       topic.canPrepare ? 'joint' : 'earlier',
@@ -434,7 +435,7 @@ export class Committer implements Commits, HeldCommits {
     let at = 0;
     for (const commit of group) {
       const { events, result } = commit;
-      batchOf(commit)?.staged?.committed();
+      commit.batch?.staged?.committed();
       this.#parts.onCommitted(commit);
       if (areLettersStored) for (const letter of lettersOf(commit)) letters.add(letter);
       const outside =
@@ -487,8 +488,8 @@ export class Committer implements Commits, HeldCommits {
    */
   async #refuseUnlessBlamed(commit: Commit, error: unknown): Promise<void> {
     const { signal, listener } = this.#options;
-    if (error instanceof EventTooLargeError) batchOf(commit)?.describe?.(error);
-    const blameResult = error instanceof FencedError ? undefined : batchOf(commit)?.blameResult;
+    if (error instanceof EventTooLargeError) commit.batch?.describe?.(error);
+    const blameResult = error instanceof FencedError ? undefined : commit.batch?.blameResult;
     if (blameResult === undefined) return this.#refuse(commit, error);
     const isBlamed = await blameResult();
     if (signal.aborted) return;
@@ -538,7 +539,7 @@ export class Committer implements Commits, HeldCommits {
     const rest: Commit[] = [];
     for (const commit of group.slice(firstDiscarded)) {
       if (this.#options.signal.aborted) return;
-      if (isDiscarded(commit) && (batchOf(commit)?.staged === undefined || rest.length === 0))
+      if (isDiscarded(commit) && (commit.batch?.staged === undefined || rest.length === 0))
         this.#options.listener().onDiscarded(this.#undo(commit));
       else rest.push(commit);
     }
@@ -692,7 +693,7 @@ export class Committer implements Commits, HeldCommits {
 
 /** Adds each event's offset. A timer or a stored event has none, so the transaction checks that we still own its partition. */
 function addOffsets(commit: Commit, { settles, guards }: Draft): void {
-  const partitions = batchOf(commit)?.staged?.partitions;
+  const partitions = commit.batch?.staged?.partitions;
   if (partitions !== undefined) for (const partition of partitions) guards.add(partition);
   for (const event of commit.events) {
     if (event.hasCredit) addSettles(event, settles);
@@ -704,7 +705,7 @@ function addOffsets(commit: Commit, { settles, guards }: Draft): void {
 function changeRecordsOf(group: readonly Commit[], joined?: JoinedChanges): OwnWrite | undefined {
   let batches: BatchChanges[] | undefined;
   for (const commit of group) {
-    const changes = batchOf(commit)?.changes;
+    const changes = commit.batch?.changes;
     if (changes === undefined || changes.tables.length === 0) continue;
     batches ??= [];
     batches.push(changes);
@@ -725,7 +726,7 @@ function requireResults({ events }: Commit): void {
 function checkOrder(group: readonly Commit[]): void {
   for (const commit of group) {
     const [event] = commit.events;
-    if (event === undefined || recordOf(commit) === undefined) continue;
+    if (event === undefined || commit.record === undefined) continue;
     const { key, cursor } = queueOf(event);
     const isOvertaking = cursor !== null && cursor.sequence < event.sequence;
     invariant(!isOvertaking, 'E83: no state is committed while an earlier event of its key waits', { key });
@@ -759,7 +760,7 @@ function isRetried(commit: Commit): boolean {
 function recordsOfOperatorsIn(group: readonly Commit[]): number {
   let records = 0;
   for (const commit of group) {
-    const tables = batchOf(commit)?.changes?.tables;
+    const tables = commit.batch?.changes?.tables;
     if (tables !== undefined) records += countChanges(tables) + (commit.result.events?.length ?? 0);
   }
   return records;

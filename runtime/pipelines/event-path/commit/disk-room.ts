@@ -8,7 +8,7 @@ import { sizeText } from '../../../../core/events/disk/disk-text.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { largeBytesOf } from '../../../../core/kit/large-bytes.ts';
 import type { StateMirror } from '../../base/state/state-mirror.ts';
-import { batchOf, type Commit, lettersOf } from './commit.ts';
+import { type Commit, lettersOf } from './commit.ts';
 
 /** How many times its size has to fit. A task's outcome is written again by `onTask`, and other pipelines need room too. */
 const MARGINS = { result: 1, outcome: 2, group: 4, resume: 2 };
@@ -47,8 +47,7 @@ export class DiskRoom {
     let bytes = 0;
     for (const { text } of records) bytes += text?.length ?? 0;
     for (const { result } of group) bytes += largeBytesOf(result.events) + largeBytesOf(result.replies);
-    for (const commit of group)
-      bytes += largeBytesOf(lettersOf(commit)) + largeBytesOf(batchOf(commit)?.changes?.tables);
+    for (const commit of group) bytes += largeBytesOf(lettersOf(commit)) + largeBytesOf(commit.batch?.changes?.tables);
     const kind = group.length > 1 ? 'group' : first.type === 'records' ? 'outcome' : 'result';
     if (!group.some((commit) => canWait(commit, bytes)) || this.#fits(MARGINS[kind] * bytes)) return disk.claim(bytes);
     if (kind === 'result') {

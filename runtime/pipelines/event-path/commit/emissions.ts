@@ -8,7 +8,7 @@ import { EmittedTimes } from '../../../../core/events/time/emitted-times.ts';
 import type { Call, TimeHabits } from '../../../../core/events/time/time-habits.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
-import { batchOf, type Commit, type CommitPart } from './commit.ts';
+import type { Commit, CommitPart } from './commit.ts';
 
 export class Emissions implements CommitPart {
   /** Called when `version` may have changed. */
@@ -56,7 +56,7 @@ export class Emissions implements CommitPart {
     const nowMs = this.#clock.now();
     const present = { nowMs, futureMs: nowMs + DEFAULT_AHEAD_MS };
     const deliveries = causes.map(({ delivery }) => delivery);
-    const inputTimes = batchOf(commit)?.inputTimes ?? withoutRanges(deliveries).map(timeMsOf);
+    const inputTimes = commit.batch?.inputTimes ?? withoutRanges(deliveries).map(timeMsOf);
     const [inputs, originOf] = [spanOf(inputTimes, nowMs), originsIn(deliveries)];
     const call = callOf(commit, causes[0], inputTimes);
     for (const emitted of noted) {
@@ -84,7 +84,7 @@ export class Emissions implements CommitPart {
 
 /** Null for a timer or a task. What those emit says nothing about the handler's events. */
 function callOf(commit: Commit, first: PendingEvent | undefined, causeTimes: Iterable<number>): Call | null {
-  const afterOperators = batchOf(commit)?.call;
+  const afterOperators = commit.batch?.call;
   const startedMs = afterOperators?.startedMs ?? first?.started?.wallMs;
   if (startedMs === undefined) return null;
   const endedMs = afterOperators?.endedMs ?? first?.returnedMs ?? startedMs;

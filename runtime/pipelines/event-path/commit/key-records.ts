@@ -1,10 +1,11 @@
 /** The part of a commit that writes its key's state and timers, and removes its events from the index. */
 
+import type { RoomCheck } from '../../../../core/events/operators/kept-batch.ts';
 import { keyBytes } from '../../../../core/events/state/key-store.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import { type PipelineStore, removalOf } from '../../base/state/pipeline-store.ts';
 import type { StoreView } from '../intake/intake.ts';
-import { addressOf, type CommitPart, recordOf } from './commit.ts';
+import { addressOf, type CommitPart } from './commit.ts';
 
 export function keyRecords(
   { keys, kind }: Pick<PipelineStore, 'keys' | 'kind'>,
@@ -12,26 +13,26 @@ export function keyRecords(
 ): CommitPart {
   return {
     countOf(commit) {
-      let count = recordOf(commit) === undefined ? 0 : 1;
+      let count = commit.record === undefined ? 0 : 1;
       for (const { stored } of commit.events) if (stored !== null) count += 1;
       return count;
     },
     addRecords(commit, draft) {
       for (const { stored } of commit.events) if (stored !== null && kind === 'durable') draft.add(removalOf(stored));
-      const text = recordOf(commit);
+      const text = commit.record;
       if (text === undefined) return;
       const { partition, key } = addressOf(commit.events);
       draft.add({ type: 'key', partition, key, text });
     },
     onAdded(commit) {
-      const text = commit.result.trip ?? recordOf(commit);
+      const text = commit.result.trip ?? commit.record;
       if (text === undefined || commit.events[0]?.isDiscarded !== false) return;
       const { key } = addressOf(commit.events);
       keys.stage(key, text);
-      gate.onRecord(key, recordOf(commit) ?? null, commit.result.stateBytes);
+      gate.onRecord(key, commit.record ?? null, commit.result.stateBytes);
     },
     onCommitted(commit) {
-      if (recordOf(commit) !== undefined) keys.settle(addressOf(commit.events).key);
+      if (commit.record !== undefined) keys.settle(addressOf(commit.events).key);
     },
     onUndone({ events }) {
       if (events.length > 0) keys.discard(addressOf(events).key);
@@ -39,10 +40,10 @@ export function keyRecords(
   };
 }
 
-/** @returns a function for the key records of one commit, which throws for each that does not fit into a store in memory */
-export function roomCheckOf(view: StoreView): (key: string, text: string | null) => void {
+/** For the key records of one commit. Null for a store on disk, which always has room. */
+export function roomCheckOf(view: StoreView): RoomCheck | null {
   const { mirror, keys } = view.store;
-  if (mirror.isOnDisk) return () => {};
+  if (mirror.isOnDisk) return null;
   let room = view.storeRoom;
   return (key, text) => {
     const growth = mirror.attempt(() => keyBytes(key, text) - keyBytes(key, keys.committed(key))) ?? 0;

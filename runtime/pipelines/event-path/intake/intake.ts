@@ -211,6 +211,7 @@ export class Intake {
     };
     store.listen({
       onLoaded,
+      notes: ERASE_NOTES.from,
       onRecord: (record) => {
         if (record.type === 'note') this.gate.marks.apply(record);
       },
@@ -754,7 +755,8 @@ export class Intake {
     const { inFlightMax, setAsideMax } = this.settings;
     const { credits, creditsAside } = this.scheduler.totals;
     const settling = Math.max(0, (this.#reader?.settling ?? 0) - inFlightMax);
-    const gathered = Math.min(this.scheduler.counts.committing, this.#reader?.freeEvents ?? 0);
+    const { committing } = this.scheduler.counts;
+    const gathered = committing === 0 ? 0 : Math.min(committing, this.#reader?.freeEvents ?? 0);
     return Math.max(0, inFlightMax - credits + Math.min(creditsAside, setAsideMax) + gathered - settling);
   }
 

@@ -122,7 +122,7 @@ export class StoreFeed {
         this.#cursors[kind].rewind(home, at, dueMs);
         if (kind === 'note') this.#expiryMs = Math.min(this.#expiryMs, dueMs + EXPIRY_STEP_MS);
       },
-      onRecord: (record) => this.#onRecord(record),
+      onRecords: (records) => this.#onRecords(records),
       onLoaded: () => this.restart(),
     });
   }
@@ -204,8 +204,9 @@ export class StoreFeed {
   #takeDue(now: Instant): void {
     const { scheduler, partitionOf } = this.#options;
     const { timer, delayed } = this.#cursors;
-    if (timer.nextWorkMs > now.wallMs && delayed.nextMs > now.wallMs) {
-      this.#nextMs = Math.min(timer.nextWorkMs, delayed.nextMs);
+    const dueMs = Math.min(timer.nextWorkMs, delayed.nextMs);
+    if (dueMs > now.wallMs) {
+      this.#nextMs = dueMs;
       return;
     }
     const timersMs = timer.takeWork(
@@ -505,18 +506,25 @@ export class StoreFeed {
       .map((entry) => ({ type: 'key', ...entry }));
   }
 
-  #onRecord(record: StoreRecord): void {
-    const { scheduler, partitionOf, seams, store } = this.#options;
-    if (record.type === 'waiting') {
-      if (record.text === null) this.#taken.get(record.partition)?.delete(record.id);
-      for (const id of record.ended ?? []) this.backlog.release({ home: record.partition, id });
+  #onRecords(records: readonly StoreRecord[]): void {
+    const { scheduler, store } = this.#options;
+    for (let at = 0; at < records.length; at += 1) {
+      const record = records[at] as StoreRecord;
+      if (record.type === 'note') this.#hasOldEntries ||= startsGeneration(record);
+      else if (record.type === 'waiting') {
+        if (record.text === null) this.#taken.get(record.partition)?.delete(record.id);
+        for (const id of record.ended ?? []) this.backlog.release({ home: record.partition, id });
+      } else {
+        this.#maySplit ||= store.mirror.counts.splits > 0;
+        if (record.replaces !== undefined) this.#onMoved(record, record.replaces);
+        if (scheduler.timers.has(record.key)) this.#followTimer(record);
+      }
     }
-    this.#hasOldEntries ||= startsGeneration(record);
-    if (record.type !== 'key') return;
+  }
+
+  #followTimer(record: Extract<StoreRecord, { type: 'key' }>): void {
+    const { scheduler, partitionOf, seams } = this.#options;
     const { key, text } = record;
-    this.#maySplit ||= store.mirror.counts.splits > 0;
-    if (record.replaces !== undefined) this.#onMoved(record, record.replaces);
-    if (!scheduler.timers.has(key)) return;
     const [partition, dueMs] = [partitionOf(record.partition), dueMsOf(text)];
     // A later timer stays in the store.
     const isDue = partition !== null && dueMs !== null && dueMs <= seams.clock.now();

@@ -35,7 +35,7 @@ export async function setKept(
     for (let tries = 0; tries < TRIES; tries += 1) {
       const { intake, parts } = await runningSinkOf(running, name);
       try {
-        roomCheckOf(intake)(storedKey, textOfSet(change));
+        roomCheckOf(intake)?.(storedKey, textOfSet(change));
       } catch (error) {
         throw refuse(messageOf(error));
       }

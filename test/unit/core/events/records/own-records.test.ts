@@ -28,7 +28,8 @@ function drawRecords(prng: Prng): OwnRecords {
     time: `2027-01-0${1 + prng.below(9)}T00:00:00Z`,
   };
   const some = <Item>(draw: (at: number) => Item): Item[] => Array.from({ length: prng.below(6) }, (_, at) => draw(at));
-  if (prng.chance(0.2)) return eventRecords(some((serial) => inputsNote({ serial })));
+  if (prng.chance(0.1)) return inputsNote({ serial: 'é'.repeat(prng.below(100)) });
+  if (prng.chance(0.2)) return eventRecords(some((serial) => inputsNote({ serial })).flatMap((one) => one.events()));
   if (prng.chance(0.5)) {
     const drawRecord = (id: number): StoreRecord => {
       const [name, text] = [drawText(prng), prng.chance(0.3) ? null : drawText(prng)];
@@ -64,7 +65,7 @@ t('a batch of notes, entries and records of the store is the same as that of the
 
 t('a value that JSON cannot express leaves nothing behind for the next batch', () => {
   const [own, joined] = [new OwnRecordWriter(), new JoinedChanges()];
-  const notes = eventRecords([inputsNote({ serial: 1 })]);
+  const notes = inputsNote({ serial: 1 });
   joined.add([{ partition: 0, operator: 'steps', changes: [{ key: 'a', value: 1n }] }]);
   assert.throws(() => own.batchOf([notes, joined.records(null, { prefix: 'p', first: 1 })], 1000), /BigInt/);
   const [next, first] = [own, new OwnRecordWriter()].map((one) => closeBatch(one.batchOf([notes], 1000), PRODUCER));
