@@ -3,16 +3,26 @@
  */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
-import { ANY_AHEAD_MS, USUAL_AHEAD_MS } from '../events/operators/event-clock.ts';
+import { ANY_AHEAD_MS, eventTimeMs, USUAL_AHEAD_MS } from '../events/operators/event-clock.ts';
 import { derived, type Field, number, optional, text } from '../kit/fields.ts';
-import type { Discard, OperatorOutput } from './operator.ts';
-import type { Clock, PluginLog } from './steps.ts';
+import type { Discard, OperatorOutput, OperatorScope } from './operator.ts';
+import type { Clock, PluginLog, StepContext } from './steps.ts';
 
 /** How far in the future an event's time may be by default: one hour, like Kafka's limit for timestamps. */
 export const DEFAULT_AHEAD_MS = 3_600_000;
 
 /** The topic for a discarded event, or null to drop it. */
 type Topic = string | null;
+
+/** Whether an event must not count under this other key, because an erase of that has come after it (E972). */
+export function makesErasedKey(
+  erasedKeys: StepContext['erasedKeys'],
+  { event, key }: { readonly event: CloudEvent; readonly key: string },
+  scope: Pick<OperatorScope, 'nowMs' | 'place' | 'isInResult'>,
+): boolean {
+  if (erasedKeys?.isEmpty !== false || key === event.partitionkey) return false;
+  return erasedKeys.has(key, eventTimeMs(event, scope.nowMs), scope);
+}
 
 /** An operator's output for an event that lacks the part that it needs as a key. */
 export function discardWithoutKey(event: CloudEvent, part: string, topic: Topic): OperatorOutput {

@@ -41,10 +41,15 @@ import {
   type ValuesOf,
 } from 'threadkeeper/plugin';
 import { hasFilledTime } from '../../core/events/envelope/envelope.ts';
-import { makesErasedKey } from '../../core/events/erase/erased-keys.ts';
 import { JoinSides } from '../../core/events/notices/join-sides.ts';
 import { type CellStore, opened } from '../../core/events/operators/cells.ts';
-import { AHEAD_FIELD, aheadRulesOf, DISCARDED_FIELD, setAside } from '../../core/hooks/keyed-operators.ts';
+import {
+  AHEAD_FIELD,
+  aheadRulesOf,
+  DISCARDED_FIELD,
+  makesErasedKey,
+  setAside,
+} from '../../core/hooks/keyed-operators.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 import { keyOfJoinEntry, type Side, SingleValues, type Waiting } from '../streams/matching/join-values.ts';
 import { idOfPair, JOIN_EFFECTS, Joining, sidesAlone } from '../streams/matching/joining.ts';

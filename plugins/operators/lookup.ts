@@ -32,8 +32,7 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
-import { makesErasedKey } from '../../core/events/erase/erased-keys.ts';
-import { DISCARDED_FIELD, setAside } from '../../core/hooks/keyed-operators.ts';
+import { DISCARDED_FIELD, makesErasedKey, setAside } from '../../core/hooks/keyed-operators.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 import {
   beforeHistory,

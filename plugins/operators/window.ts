@@ -57,12 +57,12 @@ import {
   type ValuesOf,
 } from 'threadkeeper/plugin';
 import { hasFilledTime } from '../../core/events/envelope/envelope.ts';
-import { makesErasedKey } from '../../core/events/erase/erased-keys.ts';
 import { lackingStepsIn } from '../../core/events/results/set-aside.ts';
 import {
   AHEAD_FIELD,
   aheadRulesOf,
   DISCARDED_FIELD,
+  makesErasedKey,
   partlyLateDiscard,
   setAside,
 } from '../../core/hooks/keyed-operators.ts';

@@ -47,7 +47,7 @@ export const INTENDED_CHANGES: readonly IntendedChange[] = [
       /\.mayHavePriority\(\): /,
       /^GroupMember\.onRemoved\(/,
       /^OffsetTracker\.placeWith\(/,
-      /\.(append|scanUnread): internal now$/,
+      /\.(append|scanUnread|onApplying|notes): internal now$/,
     ],
   },
   { change: 'Whatever takes a `Date` also takes', types: [/^(Date|KeyChange\.timers\.at)\.\S+: a removed name$/] },

@@ -3,9 +3,7 @@
  * the erase has left. So it asks here first (E972). It has only digests of the keys, or of their prefix.
  */
 
-import type { CloudEvent } from '../envelope/envelope.ts';
 import type { InputPosition } from '../groups/merge-position.ts';
-import { eventTimeMs } from '../operators/event-clock.ts';
 
 export interface StreamErase {
   /** In wall time. */
@@ -58,16 +56,6 @@ export class ErasedKeys {
         ?.some((one) => one.prefixLength === length && isBefore(one, timeMs, source)),
     );
   }
-}
-
-/** For operators: whether an event must not count under this other key. */
-export function makesErasedKey(
-  erasedKeys: Pick<ErasedKeys, 'isEmpty' | 'has'> | undefined,
-  { event, key }: { readonly event: CloudEvent; readonly key: string },
-  scope: Source & { readonly nowMs: number },
-): boolean {
-  if (erasedKeys?.isEmpty !== false || key === event.partitionkey) return false;
-  return erasedKeys.has(key, eventTimeMs(event, scope.nowMs), scope);
 }
 
 /** Offsets say nothing in a moved topic, or in one that the stream did not read then. */

@@ -4,8 +4,8 @@
  */
 
 import type { CloudEvent, OperatorOutput } from 'threadkeeper/plugin';
-import { makesErasedKey } from '../../../core/events/erase/erased-keys.ts';
 import { causeOf } from '../../../core/events/records/cause.ts';
+import { makesErasedKey } from '../../../core/hooks/keyed-operators.ts';
 import {
   attributed,
   type CompleteOutput,

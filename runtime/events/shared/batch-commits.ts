@@ -87,7 +87,7 @@ export interface Positions {
 }
 
 export interface HeldOffsets extends TransactionPart {
-  /** The position notes, which belong into the same commit to the state topic. */
+  /** @internal The position notes, which belong into the same commit to the state topic. */
   notes(): OwnRecords;
   /**
    * Commits by a batch instead of the `ops`, unless `append` returns null. The partitions cannot move until the batch is answered,

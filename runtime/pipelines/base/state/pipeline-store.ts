@@ -60,7 +60,7 @@ export class PipelineStore {
   readonly topic: StateTopic;
   readonly mirror: StateMirror;
   readonly keys = new UncommittedKeys((key) => this.mirror.read((records) => records.key(key)?.text ?? null));
-  /** Called before each committed record. It is set only while somebody compares keys with what they were. */
+  /** @internal Called before committed records apply. It is set only while somebody compares keys with what they were. */
   onApplying: ((records: readonly StoreRecord[]) => void) | null = null;
   /** Call it when a key has changed without a record: an event of it has come or gone, or a task of it has begun. */
   touch: (key: string, why?: 'published' | 'finished') => void = () => {};
