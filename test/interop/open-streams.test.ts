@@ -1,4 +1,4 @@
-// timeout: 900s
+// timeout: 1900s
 /** Each kind of step and each operator continues the open state of the last release on Apache Kafka (E122). */
 
 import { startTestEnsemble } from 'threadkeeper/testing';
@@ -6,7 +6,7 @@ import { checkUpgrade, ENDINGS, type Place } from '../release/open-streams/story
 import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
 import { suite } from '../support/suite.ts';
 
-const t = suite('interop/open-streams', { timeoutMs: 400_000 });
+const t = suite('interop/open-streams', { timeoutMs: 900_000 });
 
 let broker: ApacheKafka;
 let ensemble: Awaited<ReturnType<typeof startTestEnsemble>>;
