@@ -7,7 +7,7 @@
 const COMPACT_AT = 1024;
 
 export class Fifo<Item> {
-  /** Only read it. */
+  /** Read-only outside this class. */
   size = 0;
   #items: (Item | undefined)[] = [];
   #head = 0;

@@ -99,7 +99,7 @@ async function addLabels(runtime: Runtime, side: Side, count: number): Promise<v
       side,
       Array.from({ length: BATCH }, (_, n) => eventOf(from + n)),
     );
-  while ((await runtime.pipelines.lag(side)) !== 0) await new Promise((resolve) => setTimeout(resolve, 100));
+  await runtime.catchUp(side);
 }
 
 async function compare(

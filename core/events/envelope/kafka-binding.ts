@@ -97,7 +97,7 @@ export function headerTextsOf(event: CloudEvent, dataType: string | null): reado
   return texts;
 }
 
-/** Each other member of an event that has a value is a header that begins with `ce_`. */
+/** All other members of an event become headers that begin with `ce_`, unless they are undefined. */
 export const DATA_MEMBERS: ReadonlySet<string> = new Set(['data', 'data_base64', 'datacontenttype']);
 
 function isHeader(name: string, value: unknown): boolean {

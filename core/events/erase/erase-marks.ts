@@ -41,7 +41,7 @@ interface ErasedKeys {
 export type MarkNote = Omit<NoteChange, 'expiresMs'>;
 
 export class EraseMarks {
-  /** Only read it. */
+  /** Read-only outside this class. */
   isEmpty = true;
   readonly #hashOf: (text: string) => string;
   /** Both by the names of their notes. */

@@ -11,7 +11,7 @@ const BYTES = { header: 24, slot: 8, boxed: 16, collectionEntry: 40 };
 /** What V8 needs for an entry, besides its value and its key's characters. */
 const ENTRY_BYTES = 200;
 
-/** An estimate of the memory that a value takes. @param key  for an entry of a table. It takes nothing without a value */
+/** An estimate of the memory that a value takes. @param key  adds the overhead of a table's entry */
 export function bytesOf(whole: unknown, key?: string): number {
   const entryBytes = key === undefined ? 0 : ENTRY_BYTES + key.length;
   if (whole === undefined) return 0;

@@ -137,7 +137,7 @@ export class OwnRecordWriter {
 function putEntryKey(buffer: BatchBuffer, begin: number, lead: string, name: string): number {
   const endMax = begin + 2 + lead.length + ESCAPED_MAX * name.length + '""]'.length;
   const bytes = endMax > buffer.bytes.length ? buffer.reach(endMax) : buffer.bytes;
-  // A wrong guess at the room for its length moves the key.
+  // We guess how many bytes its length needs, and move the key if that is wrong.
   const reserved = lead.length + name.length + USUAL_ESCAPES < ONE_BYTE ? 1 : 2;
   let at = begin + reserved;
   let all = 0;

@@ -94,7 +94,7 @@ export class OperatorStep implements Step {
     else this.#send(event, topic, node, sharesData);
   }
 
-  /** The erase has left its cause, because that had another key (E972). */
+  /** The input had a different key, so the erase did not remove it (E972). */
   #hasErasedKey(output: OperatorOutput, cause: CloudEvent): boolean {
     const { host, isInResult } = this.#run;
     const { place, nowMs } = host.scope;

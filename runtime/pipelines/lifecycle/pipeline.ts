@@ -142,7 +142,7 @@ export class Pipeline {
   readonly #log: PluginLog;
   readonly #clock: Clock;
   #topic: Topic;
-  /** Only read it. */
+  /** Read-only outside this class. */
   stages: Stages = { source: null, sink: null };
   /** Stages that have been started. */
   readonly #started = new Set<Source | Sink>();

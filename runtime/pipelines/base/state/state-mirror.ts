@@ -131,7 +131,7 @@ export class StateMirror {
   #records: KeyStore;
   #standingOf: StandingRule | undefined;
   #status: Status = 'unopened';
-  /** Only read it. */
+  /** Read-only outside this class. */
   isReady = false;
   /** What the store needs before it is loaded. */
   #repair: 'clear' | 'reopen' | null = null;
