@@ -1,9 +1,11 @@
 /**
  * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--shake SEED] [part of a path …]`.
  *
- * Runs a few processes at a time, prints a line for each file and the whole output of those that failed, and closes with
- * `N passed, N failed, N skipped`. Without a part of a path it runs what `npm test` runs (support/test-files.ts). A part that no
- * file has fails the run, and so does a run in which no test passed. `--slow` adds the files that are too slow for `npm test`.
+ * Runs a few processes at a time, and fewer on a busy machine unless you set `--jobs`. Prints a line for each file and the whole
+ * output of those that failed, and closes with `N passed, N failed, N skipped`.
+ *
+ * Without a part of a path it runs what `npm test` runs (support/test-files.ts). A part that no file has fails the run, and so
+ * does a run in which no test passed. `--slow` adds the files that are too slow for `npm test`.
  * `--shake` changes the timing of disks and threads (support/shake-preload.cts).
  */
 import { availableParallelism } from 'node:os';
@@ -12,6 +14,7 @@ import { parseArgs } from 'node:util';
 import { readDurations } from './support/durations.ts';
 import { summarizeFailures } from './support/failure-summary.ts';
 import { portVariables } from './support/free-ports.ts';
+import { IdleProcessors } from './support/idle-processors.ts';
 import { fetchPackages } from './support/packages.ts';
 import { shakingVariables } from './support/shake.ts';
 import { findTestFiles, groupFiles, isInNpmTest, isPlain, listTestFiles, type TestFile } from './support/test-files.ts';
@@ -20,6 +23,8 @@ import { type FileResult, killRunning, runTestFiles } from './support/test-proce
 /** Tests wait for timers, disks and other processes: with two a core, a tenth of the processor is idle. Three slow each other down. */
 const JOBS_A_CORE = 2.5;
 const JOBS_MAX = 8;
+/** Further jobs wait for idle time. On a slow machine, they would only push the other files beyond their time limits. */
+const STEADY_JOBS = availableParallelism() + 1;
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const { values, positionals: filters } = parseArgs({
@@ -27,10 +32,10 @@ const { values, positionals: filters } = parseArgs({
   options: {
     slow: { type: 'boolean', default: false },
     shake: { type: 'string' },
-    jobs: { type: 'string', default: String(Math.min(JOBS_MAX, Math.ceil(JOBS_A_CORE * availableParallelism()))) },
+    jobs: { type: 'string' },
   },
 });
-const jobs = Number(values.jobs);
+const jobs = Number(values.jobs ?? Math.min(JOBS_MAX, Math.ceil(JOBS_A_CORE * availableParallelism())));
 if (!Number.isInteger(jobs) || jobs < 1) refuse(`--jobs takes a count from 1, not "${values.jobs}"`);
 const { shake } = values;
 if (shake !== undefined && !/^\d+$/.test(shake)) refuse(`--shake takes a seed, such as 1, not "${shake}"`);
@@ -46,6 +51,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
 const files = findKnown(values.slow ? [...filters, ...slowFiles()] : filters);
 const queue = groupFiles(files);
 const results: FileResult[] = [];
+const idleProcessors = new IdleProcessors();
 
 function slowFiles(): readonly string[] {
   const durations = readDurations(root);
@@ -64,8 +70,13 @@ function refuse(message: string): never {
   process.exit(2);
 }
 
+async function nextGroup(job: number): Promise<TestFile[] | undefined> {
+  if (values.jobs === undefined && job >= STEADY_JOBS) await idleProcessors.until(() => queue.length > 0);
+  return queue.shift();
+}
+
 async function work(job: number): Promise<void> {
-  for (let group = queue.shift(); group !== undefined; group = queue.shift()) {
+  for (let group = await nextGroup(job); group !== undefined; group = await nextGroup(job)) {
     await runTestFiles(group, { cwd: root, env: portVariables(job, jobs) }, (result) => {
       results.push(result);
       console.log(`${progress()}  ${describeResult(result)}`);

@@ -22,9 +22,9 @@ export interface Durations {
 }
 
 const HEADER =
-  '# Seconds of each test file on two cores, with five files at once. test/ci/record.ts writes this table.';
+  '# Seconds of each test file on two cores, with up to five files at once. test/ci/record.ts writes this table.';
 const ROW = /^([\d.]+)\t([\d.]+|-)\t(\d+)\t(\S+)$/;
-/** Five files share two cores. */
+/** Up to five files share two cores. */
 const WALL_PER_PROCESSOR_SECOND = 3;
 
 export function readDurations(root: string): Durations {
