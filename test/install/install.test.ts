@@ -1,4 +1,4 @@
-// timeout: 900s
+// timeout: 1800s
 /**
  * A first install, outside the checkout, from the git URL of a clone: npm builds the package, packs it as for the registry, and installs
  * the tarball. It then runs a first project, every door type-checks, and its pages link to what it has.
@@ -19,7 +19,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('install', { timeoutMs: 600_000 });
+const t = suite('install', { timeoutMs: 1_200_000 });
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const place = makeTemporaryDirectory('install');

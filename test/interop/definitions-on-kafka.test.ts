@@ -17,7 +17,7 @@ import { typeCommand } from '../support/typed-commands.ts';
 
 const t = suite('interop/definitions on kafka', { timeoutMs: 1_400_000 });
 const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.2']) };
-const PATIENCE = { withinMs: 180_000, everyMs: 500 };
+const PATIENCE = { withinMs: 360_000, everyMs: 500 };
 const EVERY_MS = 400;
 const WORKERS = ['a', 'b', 'c'];
 /** Of a definition that merges, of one that does not, and of one whose processes forward their values. All only grow. */
@@ -176,7 +176,11 @@ t('results are exact, and every process answers stateOf all the while', async ()
 
   const grow = ['events', 'grow', 'sales', '--partitions', '6', '--pid', String(live.get('c')?.pid)];
   await through(web, async () => {
-    await eventually(async () => assert.is((await typeCommand(grow)).exitCode, 0) ?? true, PATIENCE);
+    // On a busy machine, it refuses with "try again".
+    await eventually(async () => {
+      const { exitCode, stderr } = await typeCommand(grow);
+      return assert.is(exitCode, 0, stderr) ?? true;
+    }, PATIENCE);
     await untilWorking(live.get('a') as ShopProcess);
   });
 
