@@ -15,8 +15,8 @@ import { REPORT_VARIABLE, recordHeadline, SAMPLES_FOLDER } from './record.ts';
 
 const NAMES = Object.keys(PARTS) as PartName[];
 const REPEATS = 3;
-/** About twice the time of the longest part, so that one that hangs does not hold up the others. */
-const PART_MS_MAX = 8 * 60_000;
+/** About twice the time of the longest part on a slow machine, so that one that hangs does not hold up the others. */
+const PART_MS_MAX = 20 * 60_000;
 const FOLDER = join(SAMPLES_FOLDER, 'headline');
 
 export async function headlineBench(options: BenchOptions): Promise<void> {
