@@ -9,7 +9,7 @@ interface Mark<Value> {
 }
 
 export class Marks<Value> {
-  /** The offset of the next mark. Infinity if there is none. Read-only outside this class. */
+  /** The offset of the next mark, or Infinity if there is none. Only this class sets it. */
   nextOffset = Infinity;
   #ahead: Mark<Value>[] = [];
   #reached: Mark<Value> | null = null;
