@@ -7,7 +7,7 @@
 const COMPACT_AT = 1024;
 
 export class Fifo<Item> {
-  /** Read-only outside this class. */
+  /** Only this class sets it. */
   size = 0;
   #items: (Item | undefined)[] = [];
   #head = 0;

@@ -41,7 +41,7 @@ interface ErasedKeys {
 export type MarkNote = Omit<NoteChange, 'expiresMs'>;
 
 export class EraseMarks {
-  /** Read-only outside this class. */
+  /** Only this class sets it. */
   isEmpty = true;
   readonly #hashOf: (text: string) => string;
   /** Both by the names of their notes. */

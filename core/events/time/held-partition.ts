@@ -46,7 +46,7 @@ export class HeldPartition {
   isOverdue = false;
   readonly #overdue = new OverdueWatch();
   readonly #holds: readonly Holds[];
-  /** The latest. Read-only outside this class. */
+  /** The latest. Only this class sets it. */
   outlooks: Outlooks;
   /** That of the last commit, and then those of the batches that wait for theirs. */
   #outlooks: Outlooks[];

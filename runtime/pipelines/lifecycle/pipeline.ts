@@ -142,7 +142,7 @@ export class Pipeline {
   readonly #log: PluginLog;
   readonly #clock: Clock;
   #topic: Topic;
-  /** Read-only outside this class. */
+  /** Only this class sets it. */
   stages: Stages = { source: null, sink: null };
   /** Stages that have been started. */
   readonly #started = new Set<Source | Sink>();

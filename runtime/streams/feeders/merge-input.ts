@@ -77,7 +77,7 @@ export class MergeInput implements OrderedInput {
   readonly standIns: InputQueue[] | null;
   readonly rowTimes = new WeakMap<InputQueue, RowTimes>();
   clearance: Clearance | null = null;
-  /** Empty until it is known. Read-only outside this class. */
+  /** Empty until it is known. Only this class sets it. */
   topicId: string;
   readonly removed = new SkippedRanges();
   readonly #input: MergedInput;

@@ -131,7 +131,7 @@ export class StateMirror {
   #records: KeyStore;
   #standingOf: StandingRule | undefined;
   #status: Status = 'unopened';
-  /** Read-only outside this class. */
+  /** Only this class sets it. */
   isReady = false;
   /** What the store needs before it is loaded. */
   #repair: 'clear' | 'reopen' | null = null;
